@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/managedfields"
 	"k8s.io/apiserver/pkg/authentication/user"
 )
 
@@ -54,6 +55,9 @@ type Versions interface {
 	Convert(obj runtime.Object, kind schema.GroupVersionKind) (runtime.Object, error)
 	// Adopt converts an object back to the in-memory version and sets defaults. It may modify obj.
 	Adopt(obj runtime.Object, kind schema.GroupVersionKind) (runtime.Object, error)
+	// TypeConverter returns the converter that merges apply configurations into objects of the
+	// given version.
+	TypeConverter(kind schema.GroupVersionKind) (managedfields.TypeConverter, error)
 }
 
 // Equivalent is another resource that serves the same objects.

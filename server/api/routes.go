@@ -14,6 +14,7 @@ import (
 
 	"skiff/server/admission"
 	"skiff/server/registry"
+	"skiff/server/typeconverter"
 )
 
 // endpoint is one version of a resource.
@@ -21,6 +22,7 @@ type endpoint struct {
 	res     *registry.Resource
 	version *registry.Version
 	store   *registry.Store
+	types   *typeconverter.Converter
 	gvr     schema.GroupVersionResource
 	kind    schema.GroupVersionKind
 	// apiVersion is the group and version of the endpoint's objects.
@@ -52,6 +54,7 @@ func (t *routes) add(reg *registry.Registry, resources []*registry.Resource) err
 			gv := schema.GroupVersion{Group: res.Group, Version: e.version.Name}
 			e.gvr, e.kind, e.apiVersion = gv.WithResource(res.Plural), gv.WithKind(res.Kind), gv.String()
 			e.raw = e.version.ToHub == nil && store.Protobuf()
+			e.types = typeconverter.New(e.version.New, e.version.Schema)
 			if t.endpoints[e.gvr] != nil {
 				return fmt.Errorf("duplicate resource %s", e.gvr)
 			}

@@ -13,6 +13,7 @@ import (
 
 	"skiff/server/admission"
 	"skiff/server/registry"
+	"skiff/server/typeconverter"
 )
 
 // createSub handles POST to a subresource such as binding, eviction or token.
@@ -82,7 +83,10 @@ func (c *call) connect() error {
 	return nil
 }
 
-var scaleKind = autoscalingv1.SchemeGroupVersion.WithKind("Scale")
+var (
+	scaleKind  = autoscalingv1.SchemeGroupVersion.WithKind("Scale")
+	scaleTypes = typeconverter.New(newScale, nil)
+)
 
 func newScale() runtime.Object { return &autoscalingv1.Scale{} }
 

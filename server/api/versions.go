@@ -6,9 +6,11 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/managedfields"
 
 	"skiff/server/admission"
 	"skiff/server/registry"
+	"skiff/server/typeconverter"
 )
 
 // versions converts a request's object between the versions of its resource. It implements
@@ -70,6 +72,26 @@ func (v versions) Adopt(obj runtime.Object, kind schema.GroupVersionKind) (runti
 		f(hub)
 	}
 	return hub, nil
+}
+
+// TypeConverter implements admission.Versions.
+func (v versions) TypeConverter(kind schema.GroupVersionKind) (managedfields.TypeConverter, error) {
+	if v.main() {
+		e, err := v.of(kind)
+		if err != nil {
+			return nil, err
+		}
+		return e.types, nil
+	}
+	if kind == scaleKind {
+		return scaleTypes, nil
+	}
+	for _, sub := range v.endpoint.res.Subresources {
+		if sub.Kind == kind && sub.New != nil {
+			return typeconverter.New(sub.New, nil), nil
+		}
+	}
+	return nil, fmt.Errorf("%s has no subresource of kind %s", v.endpoint.gvr.GroupResource(), kind)
 }
 
 // of returns the endpoint that serves the objects as this kind.

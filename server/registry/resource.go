@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/kube-openapi/pkg/validation/spec"
 )
 
 // Object is an API object in memory. Its Go type is that of the resource's storage version,
@@ -110,6 +111,9 @@ type Version struct {
 	// Deprecated is the warning for clients of this version, for example "v1 Endpoints is
 	// deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice". It may be empty.
 	Deprecated string
+	// Schema returns the structural schema of unstructured objects, without the details of their
+	// metadata. It is called at the first write. It is nil for built-in kinds.
+	Schema func() (*spec.Schema, error)
 }
 
 // Strategy contains the rules for writes of a resource, like upstream's rest strategies.
@@ -129,6 +133,13 @@ type Strategy struct {
 	// status, in place. The generic store handles metadata and, if Generation is set, increments
 	// metadata.generation when anything but metadata and status changed.
 	PrepareUpdate func(ctx context.Context, obj, old Object)
+	// ResetFields are the paths of the fields that PrepareUpdate restores, such as
+	// "metadata.labels". Nobody becomes their manager by such a write. Nil means "spec" for the
+	// subresource status, and "status" for a resource that has this subresource.
+	ResetFields []string
+	// WritableFields, if not nil, replace ResetFields: all other fields are restored. In a path,
+	// "*" stands for any element of a list.
+	WritableFields []string
 	// Generation enables metadata.generation.
 	Generation bool
 	// Validate checks a new object. The generic store checks the common rules for metadata: name
@@ -224,6 +235,8 @@ type Subresource struct {
 type Scale struct {
 	Get func(Object) (*autoscalingv1.Scale, error)
 	Set func(obj Object, replicas int32)
+	// ReplicasPath is the path of the field that Set sets; "" means ".spec.replicas".
+	ReplicasPath string
 }
 
 // Objects is the part of Store that subresources use.

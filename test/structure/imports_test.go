@@ -113,10 +113,11 @@ var rules = []rule{
 
 	{"server", append([]string{"server/...", "store/...", "scheduler", "agent/...", "proxy/...", "internal/tunnelproto"}, access...),
 		"only this package wires the components of a server; the box's node runs in the same process, and a server joins with a token like an agent"},
-	{"server/api", []string{"server/admission", "server/audit", "server/discovery", "server/flowcontrol", "server/openapi", "server/registry", "server/websocket", "store"},
+	{"server/api", []string{"server/admission", "server/audit", "server/discovery", "server/flowcontrol", "server/openapi", "server/registry", "server/typeconverter", "server/websocket", "store"},
 		"verbs work with any resource: they depend on the registry, not on its kinds"},
 	{"server/openapi", []string{"server/api", "server/registry", "server/openapi/..."}, "the OpenAPI documents describe the resources that the API serves"},
 	{"server/discovery", []string{"server/registry"}, "discovery lists the resources in the registry"},
+	{"server/typeconverter", nil, "the structure of a kind follows from its Go type or its schema"},
 	{"server/flowcontrol", nil, "priority and fairness depend on the request, not on how it is handled"},
 	{"server/websocket", nil, "streams are converted to messages, whatever they contain"},
 	{"server/registry", []string{"server/registry/...", "server/matchcondition", "server/websocket", "store", "internal/nodeutil"}, "kinds define their own rules, and use the interface of the store"},

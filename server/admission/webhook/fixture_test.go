@@ -21,6 +21,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/managedfields"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
@@ -205,6 +206,11 @@ var (
 // Equivalents implements admission.Versions.
 func (twoVersions) Equivalents() []admission.Equivalent {
 	return []admission.Equivalent{{Resource: schema.GroupVersionResource{Group: "example.com", Version: "v2", Resource: "maps"}, Kind: kindV2}}
+}
+
+// TypeConverter implements admission.Versions.
+func (twoVersions) TypeConverter(schema.GroupVersionKind) (managedfields.TypeConverter, error) {
+	return managedfields.NewDeducedTypeConverter(), nil
 }
 
 // Convert implements admission.Versions.
