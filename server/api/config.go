@@ -21,6 +21,8 @@ import (
 type Config struct {
 	Store     store.Store
 	Resources []*registry.Resource
+	// Installer installs further resources while the server runs. It may be nil.
+	Installer Installer
 	// Authenticator identifies the user of a request. It is not called for requests with a user in
 	// their context. If it returns a Status with code 401 or 503, the client gets that error. If
 	// Authenticator is nil, every user is an administrator.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -31,6 +32,8 @@ type target struct {
 	new func() runtime.Object
 	// others accepts any group and version, as for DeleteOptions and Scale.
 	others bool
+	// prune is registry.Version.Prune.
+	prune func(runtime.Object) ([]string, error)
 }
 
 // decode decodes a request body into an object of the target's type.
@@ -112,11 +115,16 @@ func (c *call) decodeJSON(original []byte, isYAML bool, t target, strict fieldVa
 			return nil, err
 		}
 	}
-	apiVersion, kind := gvk.ToAPIVersionAndKind()
-	if err := t.check(apiVersion, kind); err != nil {
+	if err := t.checkDecoded(gvk, data); err != nil {
 		return nil, err
 	}
-	if faults = append(faults, more...); len(faults) > 0 {
+	unknown, err := t.pruneUnknown(obj, strict)
+	if _, ok := err.(apierrors.APIStatus); ok {
+		return nil, err
+	} else if err != nil {
+		return nil, cannotHandle(t, t.gvk, err)
+	}
+	if faults = slices.Concat(faults, more, unknown); len(faults) > 0 {
 		if strict != metav1.FieldValidationWarn {
 			return nil, cannotHandle(t, t.gvk, runtime.NewStrictDecodingError(faults))
 		}
@@ -244,7 +252,7 @@ func (c *call) decodeBody(strict fieldValidation) (registry.Object, error) {
 		return nil, err
 	}
 	e := c.endpoint
-	obj, err := c.decode(data, target{gvk: e.kind, new: e.version.New}, strict)
+	obj, err := c.decode(data, e.target(), strict)
 	if err != nil {
 		return nil, err
 	}

@@ -62,6 +62,10 @@ func (e *endpoint) appendObject(dst []byte, o output, s stored) ([]byte, error) 
 		return e.appendPartial(dst, o, s)
 	case o.media == mediaProtobuf && e.raw && s.value != nil:
 		return appendStored(dst, e.apiVersion, e.res.Kind, s.value, s.revision), nil
+	case o.media == mediaJSON && !o.pretty:
+		if js, ok := e.store.AppendJSON(dst, s.value, s.revision); ok {
+			return append(js, '\n'), nil
+		}
 	}
 	obj, err := e.versioned(s, true)
 	if err != nil {

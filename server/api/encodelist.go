@@ -12,10 +12,15 @@ import (
 
 // respondList writes a list one object at a time, to avoid decoding the whole list at once.
 func (c *call) respondList(o output, list registry.List) error {
+	if o.shape != partialList {
+		if err := c.endpoint.store.Prepare(c.ctx, list.Items); err != nil {
+			return err
+		}
+	}
 	c.auditResponse(o, func(again *call, o output) error { return again.respondList(o, list) })
 	switch {
 	case o.shape == partial:
-		return notAcceptable(fmt.Sprintf("you requested PartialObjectMetadata, but the requested object is a list (%sList)", c.endpoint.res.Kind))
+		return notAcceptable(fmt.Sprintf("you requested PartialObjectMetadata, but the requested object is a list (%s)", c.endpoint.res.ListKindName()))
 	case o.shape == table:
 		items := make([]stored, len(list.Items))
 		for i, it := range list.Items {
@@ -34,7 +39,7 @@ func (c *call) listKind(o output) (apiVersion, kind string) {
 	if o.shape == partialList {
 		return o.metaGVK("").GroupVersion().String(), "PartialObjectMetadataList"
 	}
-	return c.endpoint.apiVersion, c.endpoint.res.Kind + "List"
+	return c.endpoint.apiVersion, c.endpoint.res.ListKindName()
 }
 
 func listMeta(list registry.List) metav1.ListMeta {
@@ -162,6 +167,8 @@ func (c *call) appendJSONItem(buf []byte, o output, s stored) ([]byte, error) {
 	var err error
 	if o.shape == partialList {
 		v, err = c.endpoint.partial(o, s)
+	} else if js, ok := c.endpoint.store.AppendJSON(buf, s.value, s.revision); ok {
+		return js, nil
 	} else {
 		v, err = c.endpoint.versioned(s, false)
 	}

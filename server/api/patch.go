@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
@@ -182,12 +183,18 @@ func (p *patcher) applied(current runtime.Object) (runtime.Object, error) {
 	if err != nil {
 		return nil, invalidPatch(string(patched), err)
 	}
-	if err := p.reportStrictErrors(func() string { return string(patched) }, append(faults, more...)); err != nil {
+	t := target{gvk: p.kind, new: p.new}
+	if p.kind == p.c.endpoint.kind {
+		t = p.c.endpoint.target()
+	}
+	unknown, err := t.pruneUnknown(out, p.strict)
+	if err != nil {
+		return nil, invalidPatch(string(patched), err)
+	}
+	if err := p.reportStrictErrors(func() string { return string(patched) }, slices.Concat(faults, more, unknown)); err != nil {
 		return nil, err
 	}
-	gvk := out.GetObjectKind().GroupVersionKind()
-	apiVersion, kind := gvk.ToAPIVersionAndKind()
-	return out, target{gvk: p.kind, new: p.new}.check(apiVersion, kind)
+	return out, t.checkDecoded(out.GetObjectKind().GroupVersionKind(), patched)
 }
 
 // reportStrictErrors turns the errors of strict decoding into an error or warnings, depending on

@@ -50,7 +50,8 @@ func (t *routes) add(reg *registry.Registry, resources []*registry.Resource) err
 		}
 		t.resources = append(t.resources, res)
 		for i := range res.Versions {
-			e := &endpoint{res: res, version: &res.Versions[i], store: store}
+			e := &endpoint{version: &res.Versions[i], store: store.In(&res.Versions[i])}
+			e.res = e.store.Resource()
 			gv := schema.GroupVersion{Group: res.Group, Version: e.version.Name}
 			e.gvr, e.kind, e.apiVersion = gv.WithResource(res.Plural), gv.WithKind(res.Kind), gv.String()
 			e.raw = e.version.ToHub == nil && store.Protobuf()
@@ -88,10 +89,18 @@ func (c *call) findEndpoint() {
 	if !c.info.IsResourceRequest {
 		return
 	}
-	e := c.s.routes.Load().endpoints[schema.GroupVersionResource{Group: c.info.APIGroup, Version: c.info.APIVersion, Resource: c.info.Resource}]
-	if e != nil && (e.res.Namespaced || !c.belowNamespace()) {
+	if e := c.requested(); e != nil && (e.res.Namespaced || !c.belowNamespace()) {
 		c.endpoint = e
 	}
+}
+
+// requested returns the endpoint for the request's group, version and resource, or nil.
+func (c *call) requested() *endpoint {
+	e := c.s.routes.Load().endpoints[schema.GroupVersionResource{Group: c.info.APIGroup, Version: c.info.APIVersion, Resource: c.info.Resource}]
+	if e == nil || e.version.Unserved {
+		return nil
+	}
+	return e
 }
 
 // dispatch calls the request's handler.

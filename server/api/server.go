@@ -137,6 +137,9 @@ func (s *Server) chain(c *call) error {
 	if err := c.authorize(); err != nil {
 		return err
 	}
+	if err := c.syncRoutes(); err != nil {
+		return err
+	}
 	c.findEndpoint()
 	c.receive()
 	leave, err := c.waitForSeats() // API Priority and Fairness, after the body was received

@@ -2,6 +2,8 @@ package api
 
 import (
 	"context"
+	"fmt"
+	"math"
 	"strings"
 
 	autoscalingv1 "k8s.io/api/autoscaling/v1"
@@ -109,7 +111,21 @@ func (c *call) getScale() error {
 	if err != nil {
 		return err
 	}
+	if path := c.missingReplicas(obj); path != "" {
+		return apierrors.NewInternalError(fmt.Errorf("the spec replicas field %q does not exist", path))
+	}
 	return c.respondScale(200, o, obj)
+}
+
+// noReplicas stands for a missing replica count, so that a patch that does not set one is noticed.
+const noReplicas = math.MinInt32
+
+// missingReplicas returns the path of the object's replica count if it is not set.
+func (c *call) missingReplicas(obj registry.Object) string {
+	if scale := c.sub.Scale; scale.Missing != nil && scale.Missing(obj) {
+		return scale.ReplicasPath
+	}
+	return ""
 }
 
 // updateScale handles PUT of the scale subresource.
@@ -151,9 +167,16 @@ func (c *call) scale(opts *metav1.UpdateOptions, change func(context.Context, *a
 		if err != nil {
 			return nil, apierrors.NewBadRequest(err.Error())
 		}
-		after, err := change(ctx, before.DeepCopy())
+		current, missing := before.DeepCopy(), c.missingReplicas(old)
+		if missing != "" {
+			current.Spec.Replicas = noReplicas
+		}
+		after, err := change(ctx, current)
 		if err != nil {
 			return nil, err
+		}
+		if missing != "" && after.Spec.Replicas == noReplicas {
+			return nil, apierrors.NewBadRequest(fmt.Sprintf("the spec replicas field %q cannot be empty", missing))
 		}
 		if err := c.admitScale(opts, before, after, dryRun); err != nil {
 			return nil, err

@@ -71,6 +71,9 @@ func (v versions) Adopt(obj runtime.Object, kind schema.GroupVersionKind) (runti
 	if f := e.res.Strategy.Default; f != nil {
 		f(hub)
 	}
+	if v.endpoint.version.Resource != nil { // each version is its own hub
+		return v.endpoint.fromHub(hub, true)
+	}
 	return hub, nil
 }
 

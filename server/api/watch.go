@@ -86,6 +86,12 @@ func (c *call) openEvents(ctx context.Context, s *stream, opts *listOptions) (er
 		s.events.Close()
 		return c.tooMany()
 	}
+	if s.o.shape != partial && s.o.shape != partialList {
+		if err := s.events.Prepare(ctx); err != nil {
+			s.events.Close()
+			return err
+		}
+	}
 	s.initial = &initialList{flow: c.flow, memory: c.transient}
 	c.transient = reservation{}
 	return nil
@@ -227,6 +233,7 @@ func (s *stream) follow() {
 			rang = true
 		case <-s.ctx.Done():
 		case <-s.s.ended:
+		case <-s.ep.res.Lifetime.Done():
 		}
 	}
 }

@@ -31,6 +31,11 @@ func (s *stream) frame(e *registry.WatchEvent) ([]byte, error) {
 		if s.o.media == mediaProtobuf && s.o.shape == whole && s.ep.raw {
 			return rawFrame(s.ep, e.Type, in), nil
 		}
+		if s.o.media == mediaJSON && s.o.shape == whole {
+			if js, ok := s.ep.store.AppendJSON(nil, in.value, in.revision); ok {
+				return appendFrame(nil, mediaJSON, e.Type, js), nil
+			}
+		}
 		if s.o.shape == whole {
 			var err error
 			if in.obj, err = e.View.Object(); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	kubeversion "k8s.io/apimachinery/pkg/version"
 
 	"skiff/server/registry"
 )
@@ -51,6 +52,8 @@ type Documents struct {
 type group struct {
 	name     string
 	versions []version
+	// custom is set if the group's resources are installed at run time, in no particular order.
+	custom bool
 }
 
 type version struct {
@@ -63,18 +66,35 @@ type version struct {
 func Of(resources []*registry.Resource) *Documents {
 	d := &Documents{hashes: hashes(resources)}
 	for _, r := range resources {
-		g := d.group(r.Group)
 		for i := range r.Versions {
-			v := g.version(r.Versions[i].Name)
-			v.resources = append(v.resources, r)
+			if name := r.Versions[i].Name; !r.Versions[i].Unserved {
+				g := d.group(r.Group)
+				g.custom = r.Lifetime != nil
+				v := g.version(name)
+				v.resources = append(v.resources, r.In(name))
+			}
 		}
 	}
+	d.sortCustomGroups()
 	for i := range d.groups {
 		for j := range d.groups[i].versions {
 			slices.SortFunc(d.groups[i].versions[j].resources, func(a, b *registry.Resource) int { return strings.Compare(a.Plural, b.Plural) })
 		}
 	}
 	return d
+}
+
+// sortCustomGroups sorts the custom groups, which come last, by name, and their versions by priority.
+func (d *Documents) sortCustomGroups() {
+	first := slices.IndexFunc(d.groups, func(g group) bool { return g.custom })
+	if first < 0 {
+		return
+	}
+	custom := d.groups[first:]
+	slices.SortFunc(custom, func(a, b group) int { return strings.Compare(a.name, b.name) })
+	for _, g := range custom {
+		slices.SortFunc(g.versions, func(a, b version) int { return kubeversion.CompareKubeAwareVersionStrings(b.name, a.name) })
+	}
 }
 
 func (d *Documents) group(name string) *group {

@@ -65,7 +65,7 @@ func (protoCodec) labels(value []byte) (labels.Labels, error) {
 	return wireLabels(b), err
 }
 
-// jsonCodec encodes types without protobuf, such as custom resources.
+// jsonCodec encodes types without protobuf.
 type jsonCodec struct{}
 
 func (jsonCodec) encode(obj Object) ([]byte, error) {

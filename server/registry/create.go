@@ -136,6 +136,11 @@ func (s *Store) createOnce(ctx context.Context, obj Object, h Hooks, dryRun bool
 	if err := s.checkSize(obj, value, nil); err != nil {
 		return WriteResult{}, err
 	}
+	if f := rules.MayCreate; f != nil {
+		if err := f(ctx, obj); err != nil {
+			return WriteResult{}, err
+		}
+	}
 	key := s.key(obj.GetNamespace(), obj.GetName())
 	if dryRun {
 		current, _, err := s.reg.backend.Get(ctx, key, store.ReadOptions{})

@@ -294,7 +294,10 @@ func (s *Store) removeBatch(ctx context.Context, items []store.Item, hooks func(
 	var ops []store.Op
 	n, size := 0, 0
 	for ; n < len(items) && len(ops) < collectionBatch && size < collectionBytes; n++ {
-		var err error
+		err := ctx.Err()
+		if err != nil {
+			return 0, s.apiError(err, "")
+		}
 		before := len(ops)
 		if ops, err = s.removeOps(ctx, ops, items[n], hooks, opts.DeepCopy()); err != nil {
 			return 0, err

@@ -200,6 +200,9 @@ const chunkBytes = 8 << 20
 
 // collect reads the selected objects, up to the limit.
 func (s *Store) collect(ctx context.Context, prefix, from string, opts ListOptions, sel match, read store.ReadOptions) (List, error) {
+	if s.res.Codec != nil && sel.fields != nil {
+		return s.collectThenFilter(ctx, prefix, from, opts, sel, read)
+	}
 	var broken error
 	ask := store.ListOptions{ReadOptions: read, From: from, Limit: int(opts.Limit)}
 	if ask.Limit > 0 {

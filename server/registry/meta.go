@@ -186,10 +186,11 @@ func (s *Store) specChanged(obj, old Object) bool {
 	return false
 }
 
+// unstructuredChanged also counts the status: if it is a subresource, updates do not change it.
 func unstructuredChanged(a, b map[string]any) bool {
-	counted := func(k string) bool { return k != "metadata" && k != "status" && k != "kind" && k != "apiVersion" }
+	counted := func(k string) bool { return k != "metadata" && k != "kind" && k != "apiVersion" }
 	for k, v := range a {
-		if counted(k) && !equality.Semantic.DeepEqual(v, b[k]) {
+		if before, ok := b[k]; counted(k) && (!ok || !equality.Semantic.DeepEqual(v, before)) {
 			return true
 		}
 	}

@@ -80,8 +80,8 @@ func (r *Resource) GroupKind() schema.GroupKind {
 // Create).
 func (r *Resource) Storage() *Version {
 	for i := range r.Versions {
-		if r.Versions[i].ToHub == nil {
-			return &r.Versions[i]
+		if v := &r.Versions[i]; v.ToHub == nil && (v.Resource == nil || v.Resource == r) {
+			return v
 		}
 	}
 	return nil
@@ -103,8 +103,11 @@ func (r *Resource) Serves(verb string) bool {
 	return false
 }
 
-// ServedVerbs returns the verbs of the main resource, sorted.
+// ServedVerbs returns the verbs of the main resource for discovery.
 func (r *Resource) ServedVerbs() []string {
+	if r.ListedVerbs != nil {
+		return r.ListedVerbs
+	}
 	return served(r.Serves)
 }
 
@@ -173,6 +176,9 @@ func (r *Registry) newStore(res *Resource) (*Store, error) {
 	s.prefix = KeyPrefix(stored)
 	if s.newHub == nil {
 		return s, nil
+	}
+	if res.Codec != nil {
+		s.codec = customCodec{res.Codec}
 	}
 	s.specFields = specFields(s.newHub())
 	if !s.Protobuf() || len(res.WireFields) == 0 {

@@ -37,15 +37,17 @@ type Resource struct {
 	// resource ("pods", "pod", "po", "all").
 	Plural, Singular       string
 	ShortNames, Categories []string
-	// Kind is the object's kind; the list's kind is Kind+"List".
-	Kind       string
-	Namespaced bool
+	// Kind is the object's kind. ListKind is that of lists; "" means Kind+"List".
+	Kind, ListKind string
+	Namespaced     bool
 	// Versions are the served versions in order of preference. Exactly one has a nil ToHub: the
 	// storage version, whose type is also used in memory.
 	Versions []Version
 	// Verbs are the verbs served on the main resource, for example only "create" for reviews.
 	// Nil means all.
 	Verbs []string
+	// ListedVerbs, if not nil, are the verbs that discovery lists instead.
+	ListedVerbs []string
 
 	Strategy Strategy
 	// Fields returns the values for field selectors other than metadata.name and
@@ -82,6 +84,11 @@ type Resource struct {
 
 	Subresources []Subresource
 
+	// Codec, if not nil, encodes and decodes the stored values of unstructured objects.
+	Codec Codec
+	// Lifetime is nil for resources that are never replaced or removed.
+	Lifetime *Lifetime
+
 	// Computed, if not nil, returns the objects when a client reads them, and nothing is stored. The result
 	// can contain more than the query asks for. The resource only has the verbs get and list.
 	Computed func(ctx context.Context, q Query) ([]Object, error)
@@ -114,6 +121,16 @@ type Version struct {
 	// Schema returns the structural schema of unstructured objects, without the details of their
 	// metadata. It is called at the first write. It is nil for built-in kinds.
 	Schema func() (*spec.Schema, error)
+
+	// Resource, if not nil, has the rules for requests in this version: strategy, subresources,
+	// columns, fields and a Codec. Such requests keep objects in their own version, so ToHub is nil,
+	// and FromHub converts from any version.
+	Resource *Resource
+	// Unserved hides the version from clients. Objects can still be converted to it.
+	Unserved bool
+	// Prune, if not nil, removes the unknown fields of an unstructured request body in place, and
+	// returns their paths. An error means that the body is malformed, unless it is an API status.
+	Prune func(runtime.Object) ([]string, error)
 }
 
 // Strategy contains the rules for writes of a resource, like upstream's rest strategies.
@@ -167,6 +184,9 @@ type Strategy struct {
 	// Reservations returns the store keys that the object holds. Two objects never hold the same
 	// key. The store writes and removes them in the object's own transactions.
 	Reservations func(Object) []Reservation
+	// MayCreate returns an API status if no object can be created at present. It is the last step
+	// before a new object is written.
+	MayCreate func(ctx context.Context, obj Object) error
 	// CreateOnUpdate allows PUT to create a missing object (leases, endpoints, ...).
 	CreateOnUpdate bool
 	// AllowUnconditionalUpdate allows an update without a resourceVersion.
@@ -237,6 +257,8 @@ type Scale struct {
 	Set func(obj Object, replicas int32)
 	// ReplicasPath is the path of the field that Set sets; "" means ".spec.replicas".
 	ReplicasPath string
+	// Missing, if not nil, reports whether the object lacks that field.
+	Missing func(Object) bool
 }
 
 // Objects is the part of Store that subresources use.

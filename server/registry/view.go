@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"slices"
 	"sync"
 	"weak"
 
@@ -68,8 +69,10 @@ func (v *View) Encoding(key EncodingKey, make func() ([]byte, error)) ([]byte, e
 // memo is attached to a store event, which may stay in the history for hours. The pointers are
 // weak so that the decoded objects can be garbage collected before the event.
 type memo struct {
-	mu           sync.Mutex
-	after, prior weak.Pointer[View]
+	mu sync.Mutex
+	// views has the states after and before the event, for each store that has watchers: stores can
+	// share their keys, and decode the values differently.
+	views [2][]weak.Pointer[View]
 }
 
 func newMemo() any { return new(memo) }
@@ -81,17 +84,20 @@ func (s *Store) views(e *store.Event) (after, prior *View) {
 	m := e.Memo(newMemo).(*memo)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if e.Value != nil {
-		if after = m.after.Value(); after == nil {
-			after = &View{Key: e.Key, Value: e.Value, Revision: e.Revision, store: s}
-			m.after = weak.Make(after)
+	return s.sharedView(&m.views[0], e, e.Value), s.sharedView(&m.views[1], e, e.Prev)
+}
+
+// sharedView returns the store's view among known, and adds it if there is none.
+func (s *Store) sharedView(known *[]weak.Pointer[View], e *store.Event, value []byte) *View {
+	if value == nil {
+		return nil
+	}
+	for _, p := range *known {
+		if v := p.Value(); v != nil && v.store == s {
+			return v
 		}
 	}
-	if e.Prev != nil {
-		if prior = m.prior.Value(); prior == nil {
-			prior = &View{Key: e.Key, Value: e.Prev, Revision: e.Revision, store: s}
-			m.prior = weak.Make(prior)
-		}
-	}
-	return after, prior
+	v := &View{Key: e.Key, Value: value, Revision: e.Revision, store: s}
+	*known = append(slices.DeleteFunc(*known, func(p weak.Pointer[View]) bool { return p.Value() == nil }), weak.Make(v))
+	return v
 }

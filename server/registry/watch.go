@@ -45,6 +45,7 @@ type Watch struct {
 	start     int64 // the revision of the initial list
 	listing   bool
 	bookmarks bool
+	replaced  bool  // all events from the resource's lifetime have been returned
 	told      int64 // the last revision that was sent to the client
 	due       time.Time
 }
@@ -123,7 +124,7 @@ func (w *Watch) Poll(dst []WatchEvent) ([]WatchEvent, <-chan struct{}, error) {
 		dst = w.list(dst)
 	}
 	for len(dst) == n {
-		batch, wake, err := w.cursor.Poll()
+		batch, wake, err := w.pollCursor()
 		if err != nil {
 			return dst, nil, watchError(err)
 		}

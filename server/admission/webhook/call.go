@@ -64,7 +64,7 @@ func (c *caller) ask(ctx context.Context, inv *invocation, w *write, v *view) (*
 		defer cancel()
 	}
 	var got admissionv1.AdmissionReview
-	if err := way.post(ctx, sent, &got); err != nil {
+	if err := way.Post(ctx, sent, &got); err != nil {
 		code := 503
 		if status := apierrors.APIStatus(nil); errors.As(err, &status) {
 			code = int(status.Status().Code)

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apiserver/pkg/admission/plugin/webhook/matchconditions"
 
 	"skiff/server/matchcondition"
+	"skiff/server/webhookclient"
 )
 
 // The types of hooks in metrics.
@@ -42,7 +43,7 @@ type hook struct {
 
 	selectors func() (namespaces, objects labels.Selector, err error)
 	condition func() matchconditions.Matcher
-	connect   func() (*connection, error)
+	connect   func() (*webhookclient.Client, error)
 }
 
 // GetParsedNamespaceSelector implements namespace.NamespaceSelectorProvider.
@@ -102,7 +103,7 @@ func newHook(cfg *Config, configuration string, index int, w *admissionv1.Valida
 	h.condition = sync.OnceValue(func() matchconditions.Matcher {
 		return matchcondition.Compile(h.name, h.metricType(), h.conditions, h.failurePolicy())
 	})
-	h.connect = sync.OnceValues(func() (*connection, error) { return newConnection(&h.client, cfg.Services) })
+	h.connect = sync.OnceValues(func() (*webhookclient.Client, error) { return webhookclient.New(&h.client, cfg.Services) })
 	return h
 }
 
@@ -120,6 +121,6 @@ func newMutatingHook(cfg *Config, configuration string, index int, w *admissionv
 // close closes the hook's idle connections.
 func (h *hook) close() {
 	if c, err := h.connect(); err == nil {
-		c.client.CloseIdleConnections()
+		c.Close()
 	}
 }

@@ -1,9 +1,7 @@
 package webhook
 
 import (
-	"context"
 	"log/slog"
-	"net"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	authorizationv1 "k8s.io/api/authorization/v1"
@@ -14,13 +12,11 @@ import (
 
 	"skiff/internal/informers"
 	"skiff/server/admission"
+	"skiff/server/webhookclient"
 )
 
 // Services connects to services.
-type Services interface {
-	// DialService connects to a ready endpoint of the service's port, on any node.
-	DialService(ctx context.Context, namespace, name string, port int32) (net.Conn, error)
-}
+type Services = webhookclient.Services
 
 // Config configures the plugins.
 type Config struct {

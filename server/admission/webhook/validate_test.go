@@ -143,7 +143,7 @@ func TestErrorPage(t *testing.T) {
 	_, v := o.plugins(validatingConfiguration("a", o.validatingHook("/hook", nil)))
 	err := v.Validate(t.Context(), configMapWrite(admission.Create, nil))
 	at.Check(t, "page", err, `") has prevented the request from succeeding`)
-	if n := len(err.Error()); n > maxShown+300 {
+	if n := len(err.Error()); n > 2048+300 {
 		t.Errorf("the client gets %d bytes", n)
 	}
 }

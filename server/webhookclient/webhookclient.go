@@ -1,4 +1,7 @@
-package webhook
+// Package webhookclient sends reviews to the webhooks that API objects configure, for admission and
+// for the conversion of custom resources. Webhooks are not trusted: their responses are limited in
+// size, and cannot redirect a request.
+package webhookclient
 
 import (
 	"bytes"
@@ -35,15 +38,21 @@ const (
 	userAgent = "kube-apiserver-admission"
 )
 
-// connection is the HTTP client and URL of a hook.
-type connection struct {
+// Services connects to services.
+type Services interface {
+	// DialService connects to a ready endpoint of the service's port, on any node.
+	DialService(ctx context.Context, namespace, name string, port int32) (net.Conn, error)
+}
+
+// Client calls one webhook.
+type Client struct {
 	client *http.Client
 	url    url.URL
 }
 
-// newConnection returns the connection to a hook's URL or service. For a service, it connects to
+// New returns a client for a hook's URL or service. For a service, it connects to
 // one of the endpoints, which must have a certificate for NAME.NAMESPACE.svc.
-func newConnection(c *admissionv1.WebhookClientConfig, services Services) (*connection, error) {
+func New(c *admissionv1.WebhookClientConfig, services Services) (*Client, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(c.CABundle) > 0 {
 		conf.RootCAs = x509.NewCertPool()
@@ -73,7 +82,7 @@ func newConnection(c *admissionv1.WebhookClientConfig, services Services) (*conn
 		if s.Path != nil {
 			u.Path = *s.Path
 		}
-		return &connection{client, u}, nil
+		return &Client{client, u}, nil
 	case c.URL == nil:
 		return nil, errors.New("webhook configuration must have either service or URL")
 	}
@@ -82,11 +91,11 @@ func newConnection(c *admissionv1.WebhookClientConfig, services Services) (*conn
 		return nil, fmt.Errorf("unparsable URL: %w", err)
 	}
 	transport.Proxy = http.ProxyFromEnvironment
-	return &connection{client, *u}, nil
+	return &Client{client, *u}, nil
 }
 
-// post sends a review and decodes the response into out. The URL contains the timeout.
-func (c *connection) post(ctx context.Context, review, out any) error {
+// Post sends a review and decodes the response into out. The URL contains the timeout.
+func (c *Client) Post(ctx context.Context, review, out any) error {
 	body, err := json.Marshal(review)
 	if err != nil {
 		return fmt.Errorf("encode the review: %w", err)
@@ -122,6 +131,9 @@ func (c *connection) post(ctx context.Context, review, out any) error {
 	}
 	return nil
 }
+
+// Close closes the idle connections.
+func (c *Client) Close() { c.client.CloseIdleConnections() }
 
 // roundUp rounds a duration up to whole seconds.
 func roundUp(d time.Duration) time.Duration {
