@@ -1,23 +1,27 @@
 package podautoscaler
 
 import (
+	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
-	"strings"
+	"slices"
 	"time"
 
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/rest"
-	customv1beta2 "k8s.io/metrics/pkg/apis/custom_metrics/v1beta2"
 	externalv1beta1 "k8s.io/metrics/pkg/apis/external_metrics/v1beta1"
 	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
+
+	"skiff/internal/quantity"
 )
 
 // Metrics provides the current values of metrics, in thousandths.
@@ -42,40 +46,57 @@ type apiMetrics struct {
 	scales *apiScales
 }
 
-// get reads a list of metrics. path begins with the API group.
-func (m *apiMetrics) get(ctx context.Context, api string, path []string, params map[string]labels.Selector, out any) error {
-	req := m.client.Get().AbsPath(append([]string{"/apis"}, path...)...).SetHeader("Accept", "application/json")
+const (
+	// fetchTimeout keeps an adapter that hangs from delaying the other autoscalers.
+	fetchTimeout = 10 * time.Second
+	// maxObjects limits the JSON objects in an answer. It is enough for 10,000 pods.
+	maxObjects = 100_000
+)
+
+// fetch reads a list of metrics. path begins with the API group.
+func fetch[T any](ctx context.Context, client rest.Interface, path []string, params map[string]labels.Selector, out *T) error {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	req := client.Get().AbsPath(append([]string{"/apis"}, path...)...).SetHeader("Accept", "application/json")
 	for name, selector := range params {
 		if selector != nil && !selector.Empty() {
 			req.Param(name, selector.String())
 		}
 	}
-	data, err := req.DoRaw(ctx)
-	group, _, _ := strings.Cut(path[0], "/")
-	if apierrors.IsNotFound(err) && group != metricsv1beta1.GroupName && !m.exists(ctx, group) {
-		err = fmt.Errorf("no %s API (%s) registered", api, group)
-	}
-	if err == nil {
-		err = json.Unmarshal(data, out)
-	}
+	result := req.Do(ctx)
+	data, err := result.Raw()
 	if err != nil {
-		return fmt.Errorf("unable to fetch metrics from %s API: %w", api, err)
+		return result.Error() // has the adapter's message
 	}
-	return nil
+	// The answer comes from a pod, and a few bytes of JSON can take hundreds in memory.
+	if bytes.Count(data, []byte("{")) > maxObjects {
+		return fmt.Errorf("the answer has more than %d objects", maxObjects)
+	}
+	return quantity.UnmarshalJSON(data, out)
 }
 
-// exists reports whether an API group is served.
-func (m *apiMetrics) exists(ctx context.Context, group string) bool {
-	_, err := m.client.Get().AbsPath("/apis", group).DoRaw(ctx)
-	return !apierrors.IsNotFound(err)
+// version returns the first of the known versions that an API group has, in the group's order of
+// preference.
+func (m *apiMetrics) version(ctx context.Context, api, group string, known ...string) (string, error) {
+	var doc metav1.APIGroup
+	err := fetch(ctx, m.client, []string{group}, nil, &doc)
+	if err != nil && !apierrors.IsNotFound(err) {
+		return "", err
+	}
+	for _, v := range doc.Versions {
+		if slices.Contains(known, v.Version) {
+			return v.GroupVersion, nil
+		}
+	}
+	return "", fmt.Errorf("no %s API (%s) registered", api, group)
 }
 
 // Usage implements Metrics.
 func (m *apiMetrics) Usage(ctx context.Context, namespace string, pods labels.Selector) ([]metricsv1beta1.PodMetrics, error) {
 	var list metricsv1beta1.PodMetricsList
 	path := []string{metricsv1beta1.SchemeGroupVersion.String(), "namespaces", namespace, "pods"}
-	if err := m.get(ctx, "resource metrics", path, map[string]labels.Selector{"labelSelector": pods}, &list); err != nil {
-		return nil, err
+	if err := fetch(ctx, m.client, path, map[string]labels.Selector{"labelSelector": pods}, &list); err != nil {
+		return nil, fmt.Errorf("unable to fetch metrics from resource metrics API: %w", err)
 	}
 	if len(list.Items) == 0 {
 		return nil, errors.New("no metrics returned from resource metrics API")
@@ -110,25 +131,48 @@ func usageOf(p *metricsv1beta1.PodMetrics, name corev1.ResourceName, container s
 	return total, ok
 }
 
-var customPath = customv1beta2.SchemeGroupVersion.String()
+// customValue is a MetricValue of either version of custom.metrics.k8s.io. Many adapters only have
+// v1beta1, in which the window has another name.
+type customValue struct {
+	DescribedObject struct {
+		Name string `json:"name"`
+	} `json:"describedObject"`
+	Timestamp     metav1.Time       `json:"timestamp"`
+	Window        *int64            `json:"window"`
+	WindowSeconds *int64            `json:"windowSeconds"`
+	Value         resource.Quantity `json:"value"`
+}
+
+// custom reads custom metrics. path follows the namespace.
+func (m *apiMetrics) custom(ctx context.Context, namespace string, path []string, params map[string]labels.Selector) ([]customValue, error) {
+	var list struct {
+		Items []customValue `json:"items"`
+	}
+	gv, err := m.version(ctx, "custom metrics", "custom.metrics.k8s.io", "v1beta2", "v1beta1")
+	if err == nil {
+		err = fetch(ctx, m.client, append([]string{gv, "namespaces", namespace}, path...), params, &list)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("unable to fetch metrics from custom metrics API: %w", err)
+	}
+	return list.Items, nil
+}
 
 // Pods implements Metrics.
 func (m *apiMetrics) Pods(ctx context.Context, namespace string, pods labels.Selector, metric string, chosen labels.Selector) (samples, error) {
-	var list customv1beta2.MetricValueList
-	err := m.get(ctx, "custom metrics", []string{customPath, "namespaces", namespace, "pods", "*", metric},
-		map[string]labels.Selector{"labelSelector": pods, "metricLabelSelector": chosen}, &list)
+	values, err := m.custom(ctx, namespace, []string{"pods", "*", metric}, map[string]labels.Selector{"labelSelector": pods, "metricLabelSelector": chosen})
 	if err != nil {
 		return nil, err
 	}
-	if len(list.Items) == 0 {
+	if len(values) == 0 {
 		return nil, errors.New("no metrics returned from custom metrics API")
 	}
 	out := samples{}
-	for i := range list.Items {
-		v := &list.Items[i]
+	for i := range values {
+		v := &values[i]
 		window := defaultWindow
-		if v.WindowSeconds != nil {
-			window = time.Duration(*v.WindowSeconds) * time.Second
+		if seconds := cmp.Or(v.WindowSeconds, v.Window); seconds != nil {
+			window = time.Duration(*seconds) * time.Second
 		}
 		out[v.DescribedObject.Name] = sample{v.Value.MilliValue(), v.Timestamp.Time, window}
 	}
@@ -139,30 +183,33 @@ func (m *apiMetrics) Pods(ctx context.Context, namespace string, pods labels.Sel
 // count.
 func (m *apiMetrics) Object(ctx context.Context, namespace string, ref autoscalingv2.CrossVersionObjectReference, metric string, chosen labels.Selector) (int64, error) {
 	kind := schema.FromAPIVersionAndKind(ref.APIVersion, ref.Kind)
-	path := []string{customPath, "namespaces", namespace, "metrics", metric}
+	path := []string{"metrics", metric}
 	if kind.Kind != "Namespace" || kind.Group != "" {
 		gvr, err := m.scales.resourceOf(kind)
 		if err != nil {
 			return 0, fmt.Errorf("unable to fetch metrics from custom metrics API: %w", err)
 		}
-		path = []string{customPath, "namespaces", namespace, gvr.GroupResource().String(), ref.Name, metric}
+		path = []string{gvr.GroupResource().String(), ref.Name, metric}
 	}
-	var list customv1beta2.MetricValueList
-	if err := m.get(ctx, "custom metrics", path, map[string]labels.Selector{"metricLabelSelector": chosen}, &list); err != nil {
+	values, err := m.custom(ctx, namespace, path, map[string]labels.Selector{"metricLabelSelector": chosen})
+	if err != nil {
 		return 0, err
 	}
-	if len(list.Items) != 1 {
-		return 0, fmt.Errorf("unable to fetch metrics from custom metrics API: the custom metrics API server returned %d results when we asked for exactly one", len(list.Items))
+	if len(values) != 1 {
+		return 0, fmt.Errorf("unable to fetch metrics from custom metrics API: the custom metrics API server returned %d results when we asked for exactly one", len(values))
 	}
-	return list.Items[0].Value.MilliValue(), nil
+	return values[0].Value.MilliValue(), nil
 }
 
 // External implements Metrics.
 func (m *apiMetrics) External(ctx context.Context, namespace, metric string, chosen labels.Selector) (int64, error) {
 	var list externalv1beta1.ExternalMetricValueList
-	path := []string{externalv1beta1.SchemeGroupVersion.String(), "namespaces", namespace, metric}
-	if err := m.get(ctx, "external metrics", path, map[string]labels.Selector{"labelSelector": chosen}, &list); err != nil {
-		return 0, err
+	gv, err := m.version(ctx, "external metrics", externalv1beta1.GroupName, "v1beta1")
+	if err == nil {
+		err = fetch(ctx, m.client, []string{gv, "namespaces", namespace, metric}, map[string]labels.Selector{"labelSelector": chosen}, &list)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("unable to fetch metrics from external metrics API: %w", err)
 	}
 	if len(list.Items) == 0 {
 		return 0, errors.New("no metrics returned from external metrics API")

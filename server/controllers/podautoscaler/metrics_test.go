@@ -30,7 +30,8 @@ func (a adapter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func TestAdapters(t *testing.T) {
 	const custom, external = "/apis/custom.metrics.k8s.io/v1beta2/namespaces/ns/", "/apis/external.metrics.k8s.io/v1beta1/namespaces/ns/"
 	server := httptest.NewServer(adapter{
-		"/apis/custom.metrics.k8s.io": `{}`,
+		"/apis/custom.metrics.k8s.io":   `{"versions":[{"groupVersion":"custom.metrics.k8s.io/v2","version":"v2"},{"groupVersion":"custom.metrics.k8s.io/v1beta2","version":"v1beta2"}]}`,
+		"/apis/external.metrics.k8s.io": `{"versions":[{"groupVersion":"external.metrics.k8s.io/v1beta1","version":"v1beta1"}]}`,
 		custom + "pods/%2A/requests?labelSelector=app%3Dweb&metricLabelSelector=verb%3DGET": `{"items":[
 			{"describedObject":{"name":"a"},"value":"1500m","timestamp":"2000-01-01T00:00:00Z","windowSeconds":30},
 			{"describedObject":{"name":"b"},"value":"2","timestamp":"2000-01-01T00:00:00Z"}]}`,
@@ -39,6 +40,8 @@ func TestAdapters(t *testing.T) {
 		custom + "services/web/two":                         `{"items":[{"value":"1"},{"value":"2"}]}`,
 		external + "queue?labelSelector=name%3Djobs":        `{"items":[{"value":"3"},{"value":"4500m"}]}`,
 		external + "huge":                                   `{"items":[{"value":"9223372036854775"},{"value":"9223372036854775"}]}`,
+		external + "slow":                                   `{"items":[{"value":"1e-2147483600"}]}`,
+		external + "many":                                   `{"items":[` + strings.Repeat("{},", maxObjects) + `{}]}`,
 		external + "none":                                   `{"items":[]}`,
 		external + "broken":                                 `<html>`,
 		"/api/v1":                                           `{"resources":[{"name":"services","kind":"Service"},{"name":"services/status","kind":"Service"}]}`,
@@ -74,7 +77,9 @@ func TestAdapters(t *testing.T) {
 		"sum too large":     {outer("huge", nil), 1<<63 - 1, ""},
 		"no external value": {outer("none", nil), 0, "no metrics returned from external metrics API"},
 		"not JSON":          {outer("broken", nil), 0, "invalid character"},
-		"no adapter":        {outer("missing", nil), 0, "no external metrics API (external.metrics.k8s.io) registered"},
+		"adapter's error":   {outer("missing", nil), 0, "unable to fetch metrics from external metrics API: not found"},
+		"costly number":     {outer("slow", nil), 0, "1e-2147483600"},
+		"too many values":   {outer("many", nil), 0, "more than 100000 objects"},
 	} {
 		value, err := c.read()
 		if value != c.value || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
