@@ -30,6 +30,7 @@ import (
 	"skiff/server/admission"
 	"skiff/server/admission/plugins"
 	"skiff/server/admission/webhook"
+	"skiff/server/aggregator"
 	"skiff/server/api"
 	"skiff/server/audit"
 	"skiff/server/authn"
@@ -45,6 +46,7 @@ import (
 	"skiff/server/openapi"
 	"skiff/server/peertls"
 	"skiff/server/reconcile"
+	"skiff/server/reconcile/apiservices"
 	"skiff/server/reconcile/events"
 	"skiff/server/registry/authentication"
 	"skiff/server/registry/authorization"
@@ -100,6 +102,9 @@ type controlPlane struct {
 	node             *node.Node
 	// nodes connects to all nodes of the cluster.
 	nodes *nodeconn.Connector
+	// aggregator connects to the servers that apiServices register.
+	aggregator  *aggregator.Aggregator
+	apiServices *apiservices.Client
 	// dnsConfig watches the user's DNS configuration, nil if there is no DNS.
 	dnsConfig cache.SharedIndexInformer
 	// nodeReady is closed when the node has become Ready since this start.
@@ -123,10 +128,16 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 	}
 	handler := cp.handler()
 	var err error
-	if cp.admin, err = kubernetes.NewForConfig(apiclient.InProcess(handler, as("system:apiserver", user.SystemPrivilegedGroup))); err != nil {
+	own := apiclient.InProcess(handler, as("system:apiserver", user.SystemPrivilegedGroup))
+	if cp.admin, err = kubernetes.NewForConfig(own); err != nil {
 		return nil, fmt.Errorf("create the in-process client: %w", err)
 	}
-	cp.informers = &sharedInformers{Factory: informers.New(cp.admin, informers.Options{}), synced: make(chan struct{})}
+	if cp.apiServices, err = apiservices.New(own); err != nil {
+		return nil, err
+	}
+	cp.informers = &sharedInformers{
+		Factory: informers.New(cp.admin, informers.Options{Informers: []informers.Informer{cp.apiServices.Informer}}), synced: make(chan struct{}),
+	}
 	cp.events = events.NewBroadcaster(cp.admin, clock.RealClock{}, slog.Default())
 	if err := cp.makeKeyring(); err != nil {
 		return nil, err
@@ -199,6 +210,9 @@ func (cp *controlPlane) makeAPI() error {
 		return err
 	}
 	cp.nodes = cp.nodeConnector(toNodes)
+	if err := cp.makeAggregator(); err != nil {
+		return err
+	}
 	cp.api, err = api.New(api.Config{
 		Store: cp.state.keys.Store(),
 		Resources: builtin.Resources(builtin.Deps{
@@ -218,6 +232,7 @@ func (cp *controlPlane) makeAPI() error {
 		Audit:         cp.audit,
 		Synced:        cp.informers.synced,
 		OpenAPI:       docs,
+		Aggregator:    cp.aggregator,
 		Checks:        cp.checks(),
 		Paths:         cp.paths(published, joining),
 		ClientCAs:     p.Client.Pool, MaxMemory: clientMemory(),
@@ -355,6 +370,7 @@ func (cp *controlPlane) run(ctx context.Context, listener net.Listener, observer
 	}
 	closeAuditLog(cp.audit)
 	cp.informers.Shutdown()
+	cp.aggregator.Close()
 	if errors.Is(err, context.Canceled) {
 		return nil // a normal shutdown
 	}

@@ -148,6 +148,7 @@ func (l leader) newControllers(startInformers func(context.Context)) ([]reconcil
 		ReservedPorts:            cfg.reservedPorts(),
 		ClusterDNS:               cfg.dnsAddresses(),
 		ClusterInfo:              clusterinfocontroller.Config{Info: l.clusterInfo, Changed: l.infoChanged},
+		Aggregation:              l.aggregation(),
 		NodeApproval:             l.nodeApproval(),
 		NodeKeys:                 l.nodeKeys.Informer,
 		IsServer:                 l.state.store.IsServer,

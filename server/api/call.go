@@ -53,6 +53,8 @@ type call struct {
 
 	endpoint *endpoint
 	sub      *registry.Subresource
+	// proxy is set if an aggregated API server serves the request.
+	proxy Proxy
 	// remote is set for requests that arrived over a connection, not from this process.
 	remote bool
 	flow   flowcontrol.Request
@@ -114,6 +116,9 @@ func (s *Server) logPanic(p any, where ...any) {
 
 // finish ends every call, even if it panicked. A call that became a stream is ended by the stream.
 func (c *call) finish() {
+	// Deferred, because an aborted response panics again.
+	defer c.lasting.release()
+	defer c.transient.release()
 	if p := recover(); p != nil {
 		c.record.Panic()
 		c.record = nil
@@ -122,8 +127,6 @@ func (c *call) finish() {
 			http.Error(c.w, "This request caused apiserver to panic. Look in the logs for details.", http.StatusInternalServerError)
 		}
 	}
-	c.transient.release()
-	c.lasting.release()
 	if c.stream != nil {
 		return
 	}

@@ -36,6 +36,8 @@ type Config struct {
 	Synced <-chan struct{}
 	// OpenAPI provides the published OpenAPI documents. Nil serves none.
 	OpenAPI OpenAPI
+	// Aggregator connects to aggregated API servers. Nil ignores APIServices.
+	Aggregator Aggregator
 	// Checks are the individual checks of /healthz, /livez and /readyz.
 	Checks []Check
 	// Paths are handlers of additional paths outside the API, such as "/openid/v1/jwks". A path

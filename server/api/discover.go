@@ -14,7 +14,10 @@ import (
 
 // discovery writes a discovery document.
 func (c *call) discovery(req discovery.Request) error {
-	docs := discovery.Of(c.s.routes.Load().resources)
+	docs, err := c.documents(req)
+	if err != nil {
+		return err
+	}
 	root := req.Group == "" && req.Version == ""
 	if root {
 		if m, ok := c.wantsAggregated(); ok {
@@ -86,7 +89,10 @@ func (c *call) aggregated(m media, doc runtime.Object) error {
 // index writes the list of served paths for requests to "/".
 func (c *call) index() error {
 	paths := []string{"/api", "/apis", "/healthz", "/livez", "/metrics", "/readyz", "/version"}
-	docs := discovery.Of(c.s.routes.Load().resources)
+	docs, err := c.documents(discovery.Request{})
+	if err != nil {
+		return err
+	}
 	for _, v := range docs.Versions("").Versions {
 		paths = append(paths, "/api/"+v)
 	}

@@ -86,7 +86,7 @@ func (t *routes) serves(group string) bool {
 // findEndpoint looks up the requested resource. The endpoint stays nil if the resource is not
 // served.
 func (c *call) findEndpoint() {
-	if !c.info.IsResourceRequest {
+	if !c.info.IsResourceRequest || c.proxy != nil {
 		return
 	}
 	if e := c.requested(); e != nil && (e.res.Namespaced || !c.belowNamespace()) {
@@ -105,6 +105,9 @@ func (c *call) requested() *endpoint {
 
 // dispatch calls the request's handler.
 func (c *call) dispatch() error {
+	if c.proxy != nil {
+		return c.delegate()
+	}
 	if !c.info.IsResourceRequest {
 		return c.nonResource()
 	}

@@ -16,6 +16,7 @@ type Server struct {
 	cfg      Config
 	registry *registry.Registry
 	routes   atomic.Pointer[routes]
+	changed  chan struct{} // see ResourcesChanged
 	paths    *http.ServeMux
 	metrics  *metrics
 	clients  clientConns
@@ -41,7 +42,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, registry: reg, ended: make(chan struct{}),
+		cfg: cfg, registry: reg, ended: make(chan struct{}), changed: make(chan struct{}, 1),
 		flow: flowcontrol.New(cfg.MaxReads+cfg.MaxWrites, cfg.RequestTimeout/4), transient: budget{total: cfg.MaxMemory}, lasting: budget{total: cfg.MaxMemory},
 	}
 	s.end = sync.OnceFunc(func() { close(s.ended) })
@@ -71,14 +72,14 @@ func (s *Server) Install(resources ...*registry.Resource) error {
 	if err := table.add(s.registry, resources); err != nil {
 		return err
 	}
-	s.routes.Store(table)
+	s.setRoutes(table)
 	return nil
 }
 
 // Uninstall stops serving resources. Their objects stay in the store. Calls of Install and
 // Uninstall must not overlap.
 func (s *Server) Uninstall(resources ...schema.GroupResource) {
-	s.routes.Store(s.routes.Load().without(resources...))
+	s.setRoutes(s.routes.Load().without(resources...))
 	for _, r := range resources {
 		s.registry.Remove(r)
 	}
@@ -118,6 +119,9 @@ func (s *Server) chain(c *call) error {
 		return err
 	}
 	if err := c.waitForSync(); err != nil {
+		return err
+	}
+	if err := c.findProxy(); err != nil { // for aggregated API servers
 		return err
 	}
 	err := c.authenticate()

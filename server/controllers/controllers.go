@@ -19,6 +19,9 @@ import (
 	"k8s.io/utils/clock"
 
 	"skiff/internal/informers"
+	"skiff/server/controllers/apiserviceavailability"
+	"skiff/server/controllers/apiserviceregistration"
+	"skiff/server/controllers/clusterauthenticationtrust"
 	"skiff/server/controllers/clusterinfopublisher"
 	"skiff/server/controllers/clusterroleaggregation"
 	"skiff/server/controllers/cronjob"
@@ -61,6 +64,7 @@ import (
 	"skiff/server/controllers/ttlafterfinished"
 	"skiff/server/controllers/vacprotection"
 	"skiff/server/reconcile"
+	"skiff/server/reconcile/apiservices"
 	"skiff/server/reconcile/events"
 )
 
@@ -111,6 +115,16 @@ type Deps struct {
 	LocalVolumes localvolume.Nodes
 	// APIServer configures the endpoints of the service default/kubernetes.
 	APIServer kubernetesservice.Config
+	// Aggregation is nil if the API server ignores APIServices.
+	Aggregation *Aggregation
+}
+
+// Aggregation contains the dependencies of the controllers for aggregated API servers.
+type Aggregation struct {
+	APIServices *apiservices.Client
+	Local       apiserviceregistration.Config
+	Check       apiserviceavailability.Check
+	Trust       clusterauthenticationtrust.Config
 }
 
 // All returns the controllers in start order.
@@ -183,6 +197,13 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		}),
 	}
 	list = append(list, flowschema.New(d.Client, d.Informers, d.Clock)...)
+	if a := d.Aggregation; a != nil {
+		list = append(list,
+			apiserviceregistration.New(a.APIServices, a.Local),
+			apiserviceavailability.New(a.APIServices, d.Informers, d.Clock, a.Check),
+			clusterauthenticationtrust.New(d.Client, a.Trust),
+		)
+	}
 	if d.LocalVolumes != nil {
 		list = append(list, localvolume.NewClasses(d.Client, d.Informers))
 		list = append(list, localvolume.New(d.Client, d.Informers, ev(localvolume.Provisioner), d.LocalVolumes)...)

@@ -29,6 +29,9 @@ func (d *Documents) Aggregated(legacy bool) *apidiscoveryv2.APIGroupDiscoveryLis
 }
 
 func (g *group) aggregated(v version) apidiscoveryv2.APIVersionDiscovery {
+	if v.remote != nil {
+		return *v.remote
+	}
 	gv := schema.GroupVersion{Group: g.name, Version: v.name}
 	out := apidiscoveryv2.APIVersionDiscovery{Version: v.name, Freshness: apidiscoveryv2.DiscoveryFreshnessCurrent}
 	for _, r := range v.resources {

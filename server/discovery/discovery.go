@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	apidiscoveryv2 "k8s.io/api/apidiscovery/v2"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	kubeversion "k8s.io/apimachinery/pkg/version"
@@ -59,6 +60,8 @@ type group struct {
 type version struct {
 	name      string
 	resources []*registry.Resource
+	// remote is set instead of resources if an aggregated API server serves the version.
+	remote *apidiscoveryv2.APIVersionDiscovery
 }
 
 // Of returns the documents for resources. Groups are in the order of their first resource, versions

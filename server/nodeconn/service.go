@@ -17,8 +17,9 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// ServiceDialer connects the API server to services, for webhooks. It connects to an endpoint
-// directly, through the tunnel of its node, so the server need not be part of the pod network.
+// ServiceDialer connects the API server to services, for webhooks and aggregated API servers. It
+// connects to an endpoint directly, through the tunnel of its node, so the server need not be part
+// of the pod network.
 type ServiceDialer struct {
 	Services  corelisters.ServiceLister
 	Endpoints discoverylisters.EndpointSliceLister

@@ -116,6 +116,8 @@ var rules = []rule{
 	{"server/api", []string{"server/admission", "server/audit", "server/discovery", "server/flowcontrol", "server/openapi", "server/registry", "server/typeconverter", "server/websocket", "store"},
 		"verbs work with any resource: they depend on the registry, not on its kinds"},
 	{"server/openapi", []string{"server/api", "server/registry", "server/openapi/..."}, "the OpenAPI documents describe the resources that the API serves"},
+	{"server/aggregator", []string{"server/api", "server/discovery", "server/registry/apiregistration"},
+		"the aggregator is told about APIServices and how to reach services, and does not interpret what it forwards"},
 	{"server/discovery", []string{"server/registry"}, "discovery lists the resources in the registry"},
 	{"server/typeconverter", nil, "the structure of a kind follows from its Go type or its schema"},
 	{"server/flowcontrol", nil, "priority and fairness depend on the request, not on how it is handled"},

@@ -13,7 +13,7 @@ import (
 )
 
 // ConfigMapRestriction is the plugin CertificateConfigMapRestriction. Some config maps identify
-// nodes and servers, so they are as sensitive as certificates. Writing them requires permission to
+// nodes, servers and users, so they are as sensitive as certificates. Writing them requires permission to
 // approve or sign certificates, because many programs may write config maps in kube-system, for
 // example for leases.
 type ConfigMapRestriction struct {
@@ -25,11 +25,13 @@ func (ConfigMapRestriction) Name() string { return "CertificateConfigMapRestrict
 
 // guarded lists these config maps in kube-system by name prefix, with the permission that writing
 // them requires.
-var guarded = []struct{ prefix, verb, signer string }{
+var guarded = []struct{ prefix, identifies, verb, signer string }{
 	// The public key of each node. Certificates for a node are only approved for this key.
-	{"skiff-node-key.", "approve", certificatesv1.KubeAPIServerClientKubeletSignerName},
+	{"skiff-node-key.", "nodes", "approve", certificatesv1.KubeAPIServerClientKubeletSignerName},
 	// The CAs that nodes use to verify servers and administrators.
-	{"skiff-cluster", "sign", certificatesv1.KubeAPIServerClientSignerName},
+	{"skiff-cluster", "nodes", "sign", certificatesv1.KubeAPIServerClientSignerName},
+	// The CAs that aggregated API servers use to verify the API server and their clients.
+	{"extension-apiserver-authentication", "users", "sign", certificatesv1.KubeAPIServerClientSignerName},
 }
 
 // Validate implements admission.Validator.
@@ -40,7 +42,7 @@ func (c ConfigMapRestriction) Validate(ctx context.Context, a *admission.Attribu
 	name := a.ObjectName()
 	for _, g := range guarded {
 		if strings.HasPrefix(name, g.prefix) && !mayFor(ctx, c.Authorizer, a.User, g.verb, g.signer) {
-			return a.Forbidden(fmt.Errorf("this config map identifies nodes: writing it requires permission to %s for signerName %q", g.verb, g.signer))
+			return a.Forbidden(fmt.Errorf("this config map identifies %s: writing it requires permission to %s for signerName %q", g.identifies, g.verb, g.signer))
 		}
 	}
 	return nil

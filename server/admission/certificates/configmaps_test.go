@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -25,6 +26,7 @@ func TestRecords(t *testing.T) {
 		{"kube-system", "skiff-node-key.box", ConfigMapRestriction{approver}, ""},
 		{"kube-system", "skiff-cluster", ConfigMapRestriction{nothing}, sign},
 		{"kube-system", "skiff-cluster", ConfigMapRestriction{approver}, sign},
+		{"kube-system", "extension-apiserver-authentication", ConfigMapRestriction{approver}, strings.Replace(sign, "nodes", "users", 1)},
 		{"kube-system", "skiff-dns", ConfigMapRestriction{nothing}, ""},
 		{"kube-system", "cert-manager-controller", ConfigMapRestriction{nothing}, ""},
 		{"default", "skiff-node-key.box", ConfigMapRestriction{nothing}, ""},

@@ -14,7 +14,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
-	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
 )
 
 // The warnings in this file are for features that an installed component can provide. Components are
@@ -97,13 +96,6 @@ func signerWarnings(_ context.Context, p *Plugin, obj runtime.Object) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("spec.signerName: there is no signer %q: the request stays pending", signer)}
-}
-
-func apiServiceWarnings(_ context.Context, _ *Plugin, obj runtime.Object) []string {
-	if s, ok := obj.(*apiregistrationv1.APIService); !ok || s.Spec.Service == nil {
-		return nil // served by the API server itself
-	}
-	return []string{"spec.service: API aggregation is not implemented yet: the API server does not forward requests to the service"}
 }
 
 // mayWriteStatus reports whether a component has a role to write the status of a resource. The default

@@ -21,6 +21,7 @@ var supported = map[target]string{
 	{"", "persistentvolumeclaims", ""}:                                      "",
 	{"", "secrets", ""}:                                                     "pods and programs read them",
 	{"", "serviceaccounts", ""}:                                             "",
+	{"apiregistration.k8s.io", "apiservices", ""}:                           "",
 	{"apps", "controllerrevisions", ""}:                                     "",
 	{"events.k8s.io", "events", ""}:                                         "users read them",
 	{"certificates.k8s.io", "clustertrustbundles", ""}:                      "programs read them; podWarnings covers volumes",

@@ -17,7 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	rbaclisters "k8s.io/client-go/listers/rbac/v1"
-	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
 	"k8s.io/utils/ptr"
 
 	"skiff/server/admission"
@@ -134,9 +133,6 @@ func TestComponents(t *testing.T) {
 		{"another signer", "certificatesigningrequests.certificates.k8s.io", []runtime.Object{role("sign", "certificates.k8s.io", "signers", "example.org/*")}, request("example.com/ca"), `spec.signerName: there is no signer "example.com/ca": the request stays pending`},
 		{"built-in signer", "certificatesigningrequests.certificates.k8s.io", nil, request(certificatesv1.KubeAPIServerClientSignerName), ""},
 		{"signer for pods", "podcertificaterequests.certificates.k8s.io", nil, &certificatesv1.PodCertificateRequest{Spec: certificatesv1.PodCertificateRequestSpec{SignerName: "example.com/ca"}}, `spec.signerName: there is no signer "example.com/ca": the request stays pending`},
-
-		{"aggregated API", "apiservices.apiregistration.k8s.io", nil, &apiregistrationv1.APIService{Spec: apiregistrationv1.APIServiceSpec{Service: &apiregistrationv1.ServiceReference{}}}, "spec.service: API aggregation is not implemented yet: the API server does not forward requests to the service"},
-		{"built-in API", "apiservices.apiregistration.k8s.io", nil, &apiregistrationv1.APIService{}, ""},
 	} {
 		var want []string
 		if tc.want != "" {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/validate/content"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	utilvalidation "k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
@@ -130,6 +131,9 @@ func validateLocal(spec *apiregistrationv1.APIServiceSpec, fld *field.Path) fiel
 func validateService(spec *apiregistrationv1.APIServiceSpec, fld *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	ref := fld.Child("service")
+	if IsBuiltIn(schema.GroupVersion{Group: spec.Group, Version: spec.Version}) {
+		errs = append(errs, field.Forbidden(ref, "may not be set for a built-in API version"))
+	}
 	if spec.Service.Namespace == "" {
 		errs = append(errs, field.Required(ref.Child("namespace"), ""))
 	}

@@ -2,7 +2,7 @@
 # line of the report, and the reason. make oracle fails if one matches nothing.
 objects:
 - difference: TestObjects/(apiservices|flowschemas)\S+ (update|patch|status|status table) (.* \.status\.conditions\S*|code 200 instead of 500)
-  reason: upstream's controllers for aggregation and for priority and fairness set these conditions; Skiff has neither controller
+  reason: controllers set these conditions at some time after a write, and the comparison runs without Skiff's
 - difference: TestObjects/selfsubjectrulesreviews\S+ create field \.status\.\w+
   reason: the order of the rules is undefined, and Skiff has additional roles
 - difference: \S+ (update|patch|status|status table) (missing cause|accepted in spite of). FieldValueInvalid metadata\.generateName
