@@ -39,6 +39,7 @@ import (
 	"skiff/server/backup"
 	"skiff/server/carotation"
 	"skiff/server/controllers/csrapproving"
+	"skiff/server/crd"
 	"skiff/server/encryption"
 	"skiff/server/join"
 	"skiff/server/membership"
@@ -64,6 +65,7 @@ type controlPlane struct {
 	cfg   Config
 	state *state
 	api   *api.Server
+	crds  *crd.Manager
 	audit *audit.Log // nil if disabled
 	admin kubernetes.Interface
 	// bootstrapUser writes the objects that the start depends on. Webhooks are not called for its
@@ -213,8 +215,10 @@ func (cp *controlPlane) makeAPI() error {
 	if err := cp.makeAggregator(); err != nil {
 		return err
 	}
+	cp.crds = cp.customResources()
 	cp.api, err = api.New(api.Config{
-		Store: cp.state.keys.Store(),
+		Store:     cp.state.keys.Store(),
+		Installer: cp.crds,
 		Resources: builtin.Resources(builtin.Deps{
 			Core: core.Deps{
 				ServiceCIDRs: cfg.ServiceCIDRs, ServiceOwners: cfg.serviceOwners(), ReservedPorts: cfg.reservedPorts(), Nodes: cp.nodes,
@@ -391,6 +395,7 @@ func (cp *controlPlane) start(ctx context.Context, group *errgroup.Group) error 
 	group.Go(func() error { return cp.state.pki.Run(ctx) })
 	group.Go(func() error { return cp.caRotation.Run(ctx) })
 	group.Go(func() error { cp.state.keys.Run(ctx); return nil })
+	group.Go(func() error { cp.crds.Run(ctx); return nil })
 	group.Go(func() error { return cp.addrs.Run(ctx, cp.addressChanged) })
 	group.Go(func() error { return cp.audit.Run(ctx) })
 	group.Go(func() error { cp.external.Run(ctx); return nil })

@@ -83,6 +83,7 @@ func (l leader) runTerm(term, server context.Context, begun func()) error {
 	group.Go(func() error { return l.awaitCAChange(ctx) })
 	group.Go(func() error { l.api.Registry().Reap(ctx, slog.Default()); return nil })
 	group.Go(func() error { l.state.keys.Converge(ctx); return nil })
+	group.Go(func() error { return l.runDefinitionControllers(ctx) })
 	if !l.cfg.Disabled("scheduler") {
 		s, err := l.newScheduler()
 		if err != nil {

@@ -25,7 +25,7 @@ type Installer interface {
 // syncRoutes brings the routes up to date if the request depends on resources that come and go.
 func (c *call) syncRoutes() error {
 	installer := c.s.cfg.Installer
-	if installer == nil {
+	if installer == nil || c.proxy != nil {
 		return nil
 	}
 	if !c.info.IsResourceRequest {

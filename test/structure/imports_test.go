@@ -118,6 +118,8 @@ var rules = []rule{
 	{"server/openapi", []string{"server/api", "server/registry", "server/openapi/..."}, "the OpenAPI documents describe the resources that the API serves"},
 	{"server/aggregator", []string{"server/api", "server/discovery", "server/registry/apiregistration"},
 		"the aggregator is told about APIServices and how to reach services, and does not interpret what it forwards"},
+	{"server/crd", []string{"server/reconcile", "server/registry", "server/registry/table", "server/webhookclient", "store"},
+		"a definition becomes a row of the registry; definitions are read from the store, because an informer would keep their schemas"},
 	{"server/discovery", []string{"server/registry"}, "discovery lists the resources in the registry"},
 	{"server/typeconverter", nil, "the structure of a kind follows from its Go type or its schema"},
 	{"server/flowcontrol", nil, "priority and fairness depend on the request, not on how it is handled"},

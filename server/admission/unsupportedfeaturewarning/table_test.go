@@ -35,6 +35,7 @@ var supported = map[target]string{
 	{"rbac.authorization.k8s.io", "rolebindings", ""}:                       "",
 	{"rbac.authorization.k8s.io", "roles", ""}:                              "",
 	{"scheduling.k8s.io", "priorityclasses", ""}:                            "",
+	{"apiextensions.k8s.io", "customresourcedefinitions", ""}:               "",
 	{"coordination.k8s.io", "leases", ""}:                                   "",
 	{"discovery.k8s.io", "endpointslices", ""}:                              "",
 	{"flowcontrol.apiserver.k8s.io", "flowschemas", ""}:                     "",

@@ -6,11 +6,14 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
+	"k8s.io/apiextensions-apiserver/pkg/apihelpers"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/server/registry"
+	"skiff/server/registry/table"
 )
 
 // Group is the API group's name.
@@ -29,22 +32,37 @@ func CustomResourceDefinitions() *registry.Resource {
 			PrepareCreate: registry.Prepare(func(_ context.Context, d *definition) {
 				d.Status = apiextensionsv1.CustomResourceDefinitionStatus{}
 				addStoredVersion(d)
+				normalizeSchemas(d)
 			}),
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, d, old *definition) {
 				d.Status = *old.Status.DeepCopy()
 				addStoredVersion(d)
+				normalizeSchemas(d)
 			}),
 			Generation:     true,
 			Validate:       registry.Validate(validateDefinition),
 			ValidateUpdate: registry.ValidateUpdate(validateDefinitionUpdate),
-			FreeFinalizers: true,
+			PlainMetadata:  true,
+			Warnings:       warnings,
+			// The first delete only adds the finalizer that removes the custom resources.
+			HoldsDeletion: func(d registry.Object) bool { return d.GetDeletionTimestamp() == nil },
+			PrepareDelete: registry.Default(startDeletion),
 		},
+		Columns: []table.Column{
+			table.Name(),
+			table.String("Scope", "Cluster/Namespaced"),
+			table.String("Versions", "Served versions"),
+			{Name: "Created At", Type: "date", Description: table.Doc(metav1.ObjectMeta{}, "creationTimestamp")},
+			table.Wide("Group", "API group"),
+			table.Wide("Kind", "CustomResource kind"),
+			table.Wide("ShortNames", "Short names"),
+			{Name: "Established", Type: "boolean", Priority: 1, Description: "Established status"},
+		},
+		Cells: registry.Cells(cells),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
 			Default: registry.Default(defaultDefinition),
-			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, d, old *definition) {
-				d.Spec = old.Spec
-				metav1.ResetObjectMetaForStatus(d, old)
-			}),
+			// Unlike for other kinds, the metadata can change too: the finalizer is removed here.
+			PrepareUpdate:  registry.PrepareUpdate(func(_ context.Context, d, old *definition) { d.Spec = old.Spec }),
 			ValidateUpdate: registry.ValidateUpdate(validateDefinitionStatus),
 		}}},
 	}
@@ -81,5 +99,32 @@ func addStoredVersion(d *definition) {
 			}
 			return
 		}
+	}
+}
+
+func startDeletion(d *definition) {
+	if !slices.Contains(d.Finalizers, apiextensionsv1.CustomResourceCleanupFinalizer) {
+		d.Finalizers = append(d.Finalizers, apiextensionsv1.CustomResourceCleanupFinalizer)
+	}
+	apihelpers.SetCRDCondition(d, apiextensionsv1.CustomResourceDefinitionCondition{
+		Type: apiextensionsv1.Terminating, Status: apiextensionsv1.ConditionTrue, Reason: "InstanceDeletionPending",
+		Message: "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon",
+	})
+}
+
+func cells(d *definition) []any {
+	var versions []string
+	for _, v := range d.Spec.Versions {
+		switch {
+		case v.Served && v.Storage:
+			versions = append(versions, v.Name+"(storage)")
+		case v.Served:
+			versions = append(versions, v.Name)
+		}
+	}
+	slices.Sort(versions)
+	return []any{
+		d.Name, string(d.Spec.Scope), strings.Join(versions, ","), d.CreationTimestamp.UTC().Format(time.RFC3339),
+		d.Spec.Group, d.Spec.Names.Kind, strings.Join(d.Spec.Names.ShortNames, ","), apihelpers.IsCRDConditionTrue(d, apiextensionsv1.Established),
 	}
 }
