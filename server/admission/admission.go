@@ -45,7 +45,17 @@ type Attributes struct {
 	Versions Versions
 	// Reinvocation is used by plugins that call webhooks, which may modify objects.
 	Reinvocation Reinvocation
+	// Committer is set by the one Validator that keeps account of writes in other objects. It is not
+	// called for dry runs and deletes, nor for updates that change nothing.
+	Committer Committer
 }
+
+// Committer stores a write that has been admitted by calling commit, or rejects it.
+type Committer = func(ctx context.Context, commit Commit) error
+
+// Commit stores a write, and in the same transaction replaces other objects of a resource. If one of
+// them is no longer at its resourceVersion, it stores nothing, returns false, and may be called again.
+type Commit = func(resource schema.GroupResource, others ...runtime.Object) (stored bool, err error)
 
 // Versions converts between a resource's in-memory version and its served versions.
 type Versions interface {

@@ -29,7 +29,9 @@ func (c *call) hooks(op admission.Operation, name string, options runtime.Object
 		}
 		return a
 	}
+	var committer admission.Committer
 	return registry.Hooks{
+		Committer: func() registry.Committer { return committer },
 		Admit: func(ctx context.Context, obj, old registry.Object) error {
 			return c.s.cfg.Admission.Admit(ctx, attrs(obj, old))
 		},
@@ -39,8 +41,11 @@ func (c *call) hooks(op admission.Operation, name string, options runtime.Object
 				if err := c.s.cfg.Admission.Admit(ctx, a); err != nil {
 					return err
 				}
+				return c.s.cfg.Admission.Validate(ctx, a)
 			}
-			return c.s.cfg.Admission.Validate(ctx, a)
+			err := c.s.cfg.Admission.Validate(ctx, a)
+			committer = a.Committer
+			return err
 		},
 	}
 }

@@ -24,12 +24,14 @@ var errVersionSet = &apierrors.StatusError{ErrStatus: metav1.Status{
 	Status: metav1.StatusFailure, Code: http.StatusInternalServerError, Message: "resourceVersion should not be set on objects to be created",
 }}
 
-// Hooks are the admission steps of a write. Either may be nil. old is nil on create.
+// Hooks are the admission steps of a write. Each may be nil. old is nil on create.
 type Hooks struct {
 	// Admit may change obj in place.
 	Admit func(ctx context.Context, obj, old Object) error
 	// Validate returns an error to reject the write. obj is nil on delete.
 	Validate func(ctx context.Context, obj, old Object) error
+	// Committer returns the Committer of the create or update that Validate has just accepted, or nil.
+	Committer func() Committer
 }
 
 func (h Hooks) admit(ctx context.Context, obj, old Object) error {
@@ -155,7 +157,7 @@ func (s *Store) createOnce(ctx context.Context, obj Object, h Hooks, dryRun bool
 		return w, nil
 	}
 	op := store.Op{Key: key, Value: value, Volatile: s.volatile(obj, nil)}
-	revision, err := s.commit(ctx, op, obj, nil)
+	revision, err := s.commitThrough(ctx, h, op, obj, nil)
 	var conflict *store.ConflictError
 	if errors.As(err, &conflict) && conflict.Op == 0 {
 		return WriteResult{}, s.alreadyExists(obj.GetName(), generated, conflict.Current)

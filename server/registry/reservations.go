@@ -21,9 +21,10 @@ func (r reservationError) Unwrap() error        { return r.error }
 func (r reservationError) Is(target error) bool { return target == errReserved }
 
 // commit writes an object and its changed reservations in one transaction, and returns the
-// object's revision. obj is nil on delete, old is nil on create.
-func (s *Store) commit(ctx context.Context, op store.Op, obj, old Object) (int64, error) {
-	if s.res.Strategy.Reservations == nil {
+// object's revision. obj is nil on delete, old is nil on create. The transaction also has the
+// others, whose conflicts are errOtherChanged.
+func (s *Store) commit(ctx context.Context, op store.Op, obj, old Object, others ...store.Op) (int64, error) {
+	if s.res.Strategy.Reservations == nil && len(others) == 0 {
 		revisions, err := s.reg.backend.Txn(ctx, op)
 		if err != nil {
 			return 0, err
@@ -34,8 +35,11 @@ func (s *Store) commit(ctx context.Context, op store.Op, obj, old Object) (int64
 	if err != nil {
 		return 0, err
 	}
-	revisions, err := s.reg.backend.Txn(ctx, ops...)
+	revisions, err := s.reg.backend.Txn(ctx, append(ops, others...)...)
 	var conflict *store.ConflictError
+	if errors.As(err, &conflict) && conflict.Op >= len(ops) {
+		return 0, errOtherChanged
+	}
 	if errors.As(err, &conflict) && conflict.Op > 0 && conflict.Op <= len(made) {
 		claim := made[conflict.Op-1]
 		return 0, reservationError{apierrors.NewConflict(s.gr, holderName(obj, old), fmt.Errorf("%s: %s", claim.Key, claim.What))}

@@ -92,7 +92,7 @@ func (s *Store) updateOnce(ctx context.Context, key, name string, item store.Ite
 	if s.deletionDone(obj, old) {
 		return s.removeOnUpdate(ctx, key, item.Revision, obj, old, opts.DryRun)
 	}
-	return s.replace(ctx, key, item, obj, old, opts.DryRun)
+	return s.replace(ctx, key, item, obj, old, h, opts.DryRun)
 }
 
 // prepareUpdate performs the steps from defaulting to validation.
@@ -205,7 +205,7 @@ func (s *Store) removeOnUpdate(ctx context.Context, key string, revision int64, 
 
 // replace writes obj over the item that old was decoded from. It skips the write if nothing
 // changed.
-func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, old Object, dryRun bool) (WriteResult, error) {
+func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, old Object, h Hooks, dryRun bool) (WriteResult, error) {
 	value, err := s.codec.encode(obj)
 	if err != nil {
 		return WriteResult{}, apierrors.NewInternalError(err)
@@ -220,7 +220,7 @@ func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, o
 		return s.writeResult(obj, nil, item.Revision), nil
 	}
 	op := store.Op{Key: key, Value: value, Expect: item.Revision, Volatile: s.volatile(obj, old)}
-	revision, err := s.commit(ctx, op, obj, old)
+	revision, err := s.commitThrough(ctx, h, op, obj, old)
 	if err != nil {
 		return WriteResult{}, err
 	}
