@@ -77,6 +77,7 @@ type Factory interface {
 	PriorityLevelConfigurations() flowcontrol.PriorityLevelConfigurationInformer
 	ReplicaSets() apps.ReplicaSetInformer
 	ReplicationControllers() core.ReplicationControllerInformer
+	ResourceQuotas() core.ResourceQuotaInformer
 	RoleBindings() rbac.RoleBindingInformer
 	Roles() rbac.RoleInformer
 	Secrets() core.SecretInformer

@@ -130,6 +130,7 @@ func (f *factory) ReplicaSets() apps.ReplicaSetInformer { return f.apps().Replic
 func (f *factory) ReplicationControllers() core.ReplicationControllerInformer {
 	return f.core().ReplicationControllers()
 }
+func (f *factory) ResourceQuotas() core.ResourceQuotaInformer   { return f.core().ResourceQuotas() }
 func (f *factory) RoleBindings() rbac.RoleBindingInformer       { return f.rbac().RoleBindings() }
 func (f *factory) Roles() rbac.RoleInformer                     { return f.rbac().Roles() }
 func (f *factory) Secrets() core.SecretInformer                 { return f.core().Secrets() }

@@ -52,6 +52,7 @@ import (
 	"skiff/server/controllers/pvcprotection"
 	"skiff/server/controllers/pvprotection"
 	"skiff/server/controllers/replicaset"
+	"skiff/server/controllers/resourcequota"
 	"skiff/server/controllers/rootcacertpublisher"
 	"skiff/server/controllers/runtimeclass"
 	"skiff/server/controllers/serviceaccount"
@@ -145,6 +146,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		serviceaccount.New(d.Client, d.Informers),
 		serviceaccounttoken.New(d.Client, d.Informers, serviceaccounttoken.Config{Sign: d.SignToken, IsPermanent: d.IsTokenPermanent, CA: d.RootCA}),
 		rootcacertpublisher.New(d.Client, d.Informers, d.RootCA),
+		resourcequota.New(d.Client, d.Metadata, d.Informers, d.Clock),
 		clusterroleaggregation.New(d.Client, d.Informers),
 		csrsigning.New(d.Client, d.Informers, d.Clock, d.Certificates),
 		csrapproving.New(d.Client, d.Informers, d.Clock, d.NodeApproval),

@@ -22,6 +22,7 @@ func sharedInformers(f informers.Factory) map[schema.GroupVersionResource]cache.
 		r("", "serviceaccounts"):        f.ServiceAccounts().Informer(),
 		r("", "replicationcontrollers"): f.ReplicationControllers().Informer(),
 		r("", "persistentvolumeclaims"): f.PersistentVolumeClaims().Informer(),
+		r("", "resourcequotas"):         f.ResourceQuotas().Informer(),
 		r("", "persistentvolumes"):      f.PersistentVolumes().Informer(),
 
 		r("apps", "deployments"):         f.Deployments().Informer(),

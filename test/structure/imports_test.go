@@ -128,7 +128,8 @@ var rules = []rule{
 	{"server/registry/metrics", []string{"server/registry/...", "store"}, "the usage of nodes is read through their connections, as logs are"},
 	{"server/matchcondition", nil, "match conditions are validated and evaluated by the same code"},
 	{"server/webhookclient", nil, "webhooks are reached in the same way, whatever they review"},
-	{"server/admission", []string{"server/admission/...", "server/authz/node", "server/matchcondition", "server/webhookclient", "internal/nodeutil"},
+	{"server/quota", nil, "writes are charged and objects are counted by the same code"},
+	{"server/admission", []string{"server/admission/...", "server/quota", "server/authz/node", "server/matchcondition", "server/webhookclient", "internal/nodeutil"},
 		"plugins handle objects, not storage; the node authorizer's graph also limits what a node may write"},
 	{"server/authn", []string{"server/authn/...", "server/registry", "server/externalhttp", "server/join", "internal/pki"}, "authentication returns the registry's errors; boxes join without credentials"},
 	{"server/authz", []string{"server/authz/...", "server/externalhttp"}, "authorization depends on rules, and on webhooks if users configure them"},
@@ -143,7 +144,7 @@ var rules = []rule{
 	{"server/tunnel", []string{"internal/tunnelproto"}, "a tunnel identifies nodes by name, and does not interpret the data"},
 	{"server/peertls", []string{"internal/pki"}, "servers identify one another by their certificates"},
 	{"server/reconcile", append([]string{"server/reconcile/..."}, access...), "the engine accesses the cluster only through the API"},
-	{"server/controllers", append([]string{"server/reconcile/...", "server/controllers/...", "server/join", "proxy/service"}, access...),
+	{"server/controllers", append([]string{"server/reconcile/...", "server/controllers/...", "server/join", "server/quota", "proxy/service"}, access...),
 		"a controller accesses the cluster only through the API, so that it can run on any server"},
 	{"server/manifests", append([]string{"server/reconcile/..."}, access...), "manifests are only applied through the API, like by a user"},
 

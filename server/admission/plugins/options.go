@@ -15,6 +15,7 @@ import (
 	"skiff/internal/configfile"
 	"skiff/server/admission/eventratelimit"
 	"skiff/server/admission/podsecurity"
+	"skiff/server/admission/resourcequota"
 )
 
 // Options are the user's settings for admission plugins.
@@ -24,6 +25,8 @@ type Options struct {
 	PodSecurity     podsecurity.Config
 	// EventRateLimit is nil for the default limits.
 	EventRateLimit *eventratelimit.Configuration
+	// LimitedResources can only be used under a quota.
+	LimitedResources []resourcequota.LimitedResource
 }
 
 // Check returns all mistakes in Enable and Disable, prefixed with their flags.
@@ -128,6 +131,8 @@ func (o *Options) Configure(all Configurations) (errs []error) {
 			o.PodSecurity, err = podsecurity.Parse(all[name])
 		case "EventRateLimit":
 			o.EventRateLimit, err = eventratelimit.Parse(all[name])
+		case "ResourceQuota":
+			o.LimitedResources, err = resourcequota.Parse(all[name])
 		default:
 			err = errors.New("unknown plugin, or one without a configuration")
 		}

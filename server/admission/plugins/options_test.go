@@ -86,7 +86,7 @@ func TestConfigurations(t *testing.T) {
 			t.Errorf("got %v\nwant %s", err, want)
 		}
 	}
-	if errs := new(Options).Configure(Configurations{"ResourceQuota": []byte("{}"), "PodSecurity": []byte("{}")}); len(errs) != 2 {
+	if errs := new(Options).Configure(Configurations{"LimitRanger": []byte("{}"), "PodSecurity": []byte("{}")}); len(errs) != 2 {
 		t.Errorf("wrong ones: %v", errs)
 	}
 }

@@ -33,6 +33,7 @@ import (
 	"skiff/server/admission/podsecurity"
 	"skiff/server/admission/priority"
 	"skiff/server/admission/pvcresize"
+	"skiff/server/admission/resourcequota"
 	"skiff/server/admission/runtimeclass"
 	"skiff/server/admission/serviceaccount"
 	"skiff/server/admission/storageobjectinuseprotection"
@@ -117,6 +118,11 @@ var table = []row{
 			return nil
 		}
 		return b.validating
+	}},
+	{name: "ResourceQuota", new: func(b *builder) admission.Plugin {
+		return resourcequota.New(resourcequota.Deps{
+			Quotas: b.Informers.ResourceQuotas().Informer(), Client: b.Client, Starter: b.Starter, Clock: b.Clock, Limited: b.Options.LimitedResources,
+		})
 	}},
 }
 

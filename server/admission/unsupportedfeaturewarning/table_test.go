@@ -19,6 +19,7 @@ var supported = map[target]string{
 	{"", "namespaces", ""}:                                                  "",
 	{"", "nodes", ""}:                                                       "",
 	{"", "persistentvolumeclaims", ""}:                                      "",
+	{"", "resourcequotas", ""}:                                              "",
 	{"", "secrets", ""}:                                                     "pods and programs read them",
 	{"", "serviceaccounts", ""}:                                             "",
 	{"apiregistration.k8s.io", "apiservices", ""}:                           "",
