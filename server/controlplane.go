@@ -130,7 +130,7 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 	}
 	handler := cp.handler()
 	var err error
-	own := apiclient.InProcess(handler, as("system:apiserver", user.SystemPrivilegedGroup))
+	own := apiclient.AsProgram("kube-apiserver", apiclient.InProcess(handler, as("system:apiserver", user.SystemPrivilegedGroup)))
 	if cp.admin, err = kubernetes.NewForConfig(own); err != nil {
 		return nil, fmt.Errorf("create the in-process client: %w", err)
 	}
@@ -314,7 +314,7 @@ func (cp *controlPlane) makeNode(handler http.Handler) error {
 	if cfg.DisableAgent {
 		return nil
 	}
-	clientset, err := kubernetes.NewForConfig(apiclient.InProcess(handler, as("system:node:"+cfg.NodeName, user.NodesGroup)))
+	clientset, err := kubernetes.NewForConfig(apiclient.AsProgram("kubelet", apiclient.InProcess(handler, as("system:node:"+cfg.NodeName, user.NodesGroup))))
 	if err != nil {
 		return err
 	}

@@ -109,7 +109,7 @@ func (l leader) runTerm(term, server context.Context, begun func()) error {
 
 // writeDefaults creates the default objects of a cluster.
 func (l leader) writeDefaults(ctx context.Context) error {
-	clientset, err := kubernetes.NewForConfig(apiclient.InProcess(l.api, l.bootstrapUser))
+	clientset, err := kubernetes.NewForConfig(apiclient.AsProgram("kube-apiserver", apiclient.InProcess(l.api, l.bootstrapUser)))
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (l leader) writeDefaults(ctx context.Context) error {
 
 func (l leader) newControllers(startInformers func(context.Context)) ([]reconcile.Controller, error) {
 	cfg, handler := l.cfg, l.handler()
-	manager := apiclient.InProcess(handler, as("system:kube-controller-manager", user.SystemPrivilegedGroup))
+	manager := apiclient.AsProgram("kube-controller-manager", apiclient.InProcess(handler, as("system:kube-controller-manager", user.SystemPrivilegedGroup)))
 	clientset, err := kubernetes.NewForConfig(manager)
 	if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func (l leader) newControllers(startInformers func(context.Context)) ([]reconcil
 }
 
 func (l leader) newScheduler() (*scheduler.Scheduler, error) {
-	clientset, err := kubernetes.NewForConfig(apiclient.InProcess(l.handler(), as(user.KubeScheduler, user.SystemPrivilegedGroup)))
+	clientset, err := kubernetes.NewForConfig(apiclient.AsProgram("kube-scheduler", apiclient.InProcess(l.handler(), as(user.KubeScheduler, user.SystemPrivilegedGroup))))
 	if err != nil {
 		return nil, err
 	}

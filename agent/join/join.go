@@ -355,7 +355,7 @@ func hostPorts(servers []string) (list []string) {
 // restConfig returns the configuration of a client that uses the node's transport, and therefore
 // its certificate.
 func (m *NodeIdentity) restConfig() *rest.Config {
-	c := apiclient.Remote("https://"+apiServerName, rest.TLSClientConfig{})
+	c := apiclient.AsProgram("kubelet", apiclient.Remote("https://"+apiServerName, rest.TLSClientConfig{}))
 	c.Transport = m.transport
 	return c
 }

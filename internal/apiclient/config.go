@@ -26,6 +26,13 @@ func InProcess(h http.Handler, u user.Info) *rest.Config {
 	}
 }
 
+// AsProgram sets the name of the upstream program that a client stands for, such as "kubelet". It
+// becomes the client's name in managed fields, by which GitOps tools tell what to ignore.
+func AsProgram(name string, c *rest.Config) *rest.Config {
+	c.UserAgent = name + "/" + userAgent
+	return c
+}
+
 // Remote returns a config for the API server at host ("https://10.0.0.1:6443"). tls contains the
 // CAs for the server's certificate, and the client certificate that identifies the caller.
 func Remote(host string, tls rest.TLSClientConfig) *rest.Config {

@@ -3,6 +3,7 @@ package api_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -11,10 +12,13 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -25,6 +29,7 @@ import (
 	"skiff/internal/apiclient"
 	"skiff/server/api"
 	"skiff/server/audit"
+	"skiff/server/registry/builtin"
 	"skiff/store"
 	"skiff/store/cluster"
 	"skiff/store/storetest"
@@ -262,6 +267,34 @@ func BenchmarkAudit(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
+		})
+	}
+}
+
+// BenchmarkApply changes the image of a deployment, by update and by server-side apply, in JSON.
+func BenchmarkApply(b *testing.B) {
+	pod := benchPod(1)
+	d := &appsv1.Deployment{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "Deployment"}, ObjectMeta: metav1.ObjectMeta{Name: "d", Labels: pod.Labels}}
+	d.Spec.Selector = &metav1.LabelSelector{MatchLabels: pod.Labels}
+	d.Spec.Template.Labels, d.Spec.Template.Spec.Containers = pod.Labels, pod.Spec.Containers
+	d.Spec.Template.Spec.Volumes = []corev1.Volume{{Name: "token"}}
+	js, err := json.Marshal(d)
+	if err != nil {
+		b.Fatal(err)
+	}
+	const path = "/apis/apps/v1/namespaces/default/deployments"
+	for _, method := range []string{http.MethodPut, http.MethodPatch} {
+		b.Run(method, func(b *testing.B) {
+			f := newFixture(b, func(c *api.Config) { c.Store, c.Resources = benchStore(b), builtin.Resources(builtin.Deps{}) })
+			write(b, f.server, http.MethodPatch, path+"/d", string(js))
+			b.ReportAllocs()
+			before := processorTime(b)
+			for i := 0; b.Loop(); i++ {
+				if w := write(b, f.server, method, path+"/d", strings.Replace(string(js), "1.2.3", strconv.Itoa(i), 1)); w.Code != http.StatusOK {
+					b.Fatal(w.Body)
+				}
+			}
+			b.ReportMetric(float64(processorTime(b)-before)/float64(b.N), "cpu-ns/op")
 		})
 	}
 }

@@ -33,7 +33,7 @@ func (c *call) hooks(op admission.Operation, name string, options runtime.Object
 	return registry.Hooks{
 		Committer: func() registry.Committer { return committer },
 		Admit: func(ctx context.Context, obj, old registry.Object) error {
-			return c.s.cfg.Admission.Admit(ctx, attrs(obj, old))
+			return c.admitKeepingFields(obj, func() error { return c.s.cfg.Admission.Admit(ctx, attrs(obj, old)) })
 		},
 		Validate: func(ctx context.Context, obj, old registry.Object) error {
 			a := attrs(obj, old)
@@ -96,7 +96,8 @@ func (c *call) create() error {
 		return err
 	}
 	dryRun := len(opts.DryRun) > 0
-	w, err := c.endpoint.store.Create(c.ctx, obj, c.hooks(admission.Create, obj.GetName(), opts, dryRun), dryRun)
+	hooks := c.tracked(c.hooks(admission.Create, obj.GetName(), opts, dryRun), opts.FieldManager)
+	w, err := c.endpoint.store.Create(c.ctx, obj, hooks, dryRun)
 	if err != nil {
 		return err
 	}

@@ -92,7 +92,7 @@ func (c *call) decodeJSON(original []byte, isYAML bool, t target, strict fieldVa
 	var faults []error
 	if isYAML {
 		var err error
-		if data, err = yaml.YAMLToJSON(original); err != nil {
+		if data, err = yamlToJSON(original); err != nil {
 			return nil, unrecognized(t, original, err)
 		}
 		if !strict.ignores() {

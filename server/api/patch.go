@@ -24,14 +24,18 @@ import (
 
 	"skiff/internal/quantity"
 	"skiff/server/admission"
+	"skiff/server/fieldmanager"
 	"skiff/server/registry"
 )
 
 // patcher applies a patch. It may be applied several times if updates conflict.
 type patcher struct {
-	c      *call
-	typ    types.PatchType
-	data   []byte
+	c    *call
+	typ  types.PatchType
+	data []byte
+	opts *metav1.PatchOptions
+	// config is set for a server-side apply.
+	config *configuration
 	strict fieldValidation
 	kind   schema.GroupVersionKind
 	new    func() runtime.Object
@@ -39,7 +43,7 @@ type patcher struct {
 
 func (c *call) patchType() (types.PatchType, error) {
 	typ, _, _ := strings.Cut(c.r.Header.Get("Content-Type"), ";")
-	supported := []types.PatchType{types.JSONPatchType, types.MergePatchType}
+	supported := []types.PatchType{types.JSONPatchType, types.MergePatchType, types.ApplyYAMLPatchType}
 	if _, ok := c.endpoint.version.New().(runtime.Unstructured); !ok {
 		supported = append(supported, types.StrategicMergePatchType)
 	}
@@ -59,34 +63,37 @@ func errNoPatchType() error {
 	}}
 }
 
-// newPatcher reads the patch and its options.
-func (c *call) newPatcher() (*patcher, *metav1.PatchOptions, error) {
+// newPatcher reads the options, and a patch for objects of the given kind.
+func (c *call) newPatcher(kind schema.GroupVersionKind, newObject func() runtime.Object) (*patcher, error) {
 	typ, err := c.patchType()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	data, err := c.readBody()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	opts, err := c.patchOptions(typ)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
+	}
+	p := &patcher{c: c, typ: typ, data: data, opts: opts, strict: validationOf(opts.FieldValidation), kind: kind, new: newObject}
+	if typ == types.ApplyYAMLPatchType {
+		return p, c.guardInput(p.decodeConfiguration)
 	}
 	if !json.Valid(data) {
-		return nil, nil, apierrors.NewBadRequest("invalid JSON patch")
+		return nil, apierrors.NewBadRequest("invalid JSON patch")
 	}
 	if err := checkNesting(data); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	c.record.Patch(data)
-	p := &patcher{c: c, typ: typ, data: data, strict: validationOf(opts.FieldValidation), kind: c.endpoint.kind, new: c.endpoint.version.New}
-	return p, opts, nil
+	return p, nil
 }
 
 // patch handles PATCH of an object, or of a subresource that is stored in it, such as status.
 func (c *call) patch(rules *registry.Strategy) error {
-	p, opts, err := c.newPatcher()
+	p, err := c.newPatcher(c.endpoint.kind, c.endpoint.version.New)
 	if err != nil {
 		return err
 	}
@@ -94,14 +101,16 @@ func (c *call) patch(rules *registry.Strategy) error {
 	if err != nil {
 		return err
 	}
-	dryRun := len(opts.DryRun) > 0
-	hooks := c.hooks(admission.Update, c.info.Name, asUpdate(opts), dryRun)
-	w, err := c.endpoint.store.Update(c.ctx, c.namespace(), c.info.Name, func(_ context.Context, old registry.Object) (registry.Object, error) {
-		if old == nil {
-			return nil, apierrors.NewNotFound(c.endpoint.gvr.GroupResource(), c.info.Name)
-		}
-		return p.object(old)
-	}, hooks, registry.UpdateOptions{Strategy: rules, DryRun: dryRun})
+	opts := asUpdate(p.opts)
+	write := registry.UpdateOptions{Strategy: rules, DryRun: len(opts.DryRun) > 0}
+	hooks := c.hooks(admission.Update, c.info.Name, opts, write.DryRun)
+	if p.config == nil {
+		hooks = c.tracked(hooks, opts.FieldManager)
+	} else {
+		write.Create, write.Creating = true, c.mayCreate
+		write.CreateHooks = c.hooks(admission.Create, c.info.Name, asCreate(opts), write.DryRun)
+	}
+	w, err := c.endpoint.store.Update(c.ctx, c.namespace(), c.info.Name, p.object, hooks, write)
 	if err != nil {
 		return err
 	}
@@ -109,9 +118,9 @@ func (c *call) patch(rules *registry.Strategy) error {
 }
 
 // object returns the patched object in the hub version.
-func (p *patcher) object(old registry.Object) (registry.Object, error) {
+func (p *patcher) object(_ context.Context, old registry.Object) (registry.Object, error) {
 	e := p.c.endpoint
-	current, err := e.fromHub(old.DeepCopyObject().(registry.Object), true)
+	current, err := p.current(old)
 	if err != nil {
 		return nil, err
 	}
@@ -120,31 +129,51 @@ func (p *patcher) object(old registry.Object) (registry.Object, error) {
 		return nil, err
 	}
 	obj, err := e.toHub(out)
+	if err == nil && old == nil {
+		err = p.checkNew(obj)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return obj, p.c.checkTarget(obj)
 }
 
+// current returns the object that the patch applies to, in the request's version.
+func (p *patcher) current(old registry.Object) (runtime.Object, error) {
+	e := p.c.endpoint
+	switch {
+	case p.config != nil:
+		return e.inVersion(old)
+	case old == nil:
+		return nil, apierrors.NewNotFound(e.gvr.GroupResource(), p.c.info.Name)
+	case p.typ != types.JSONPatchType && !bytes.Contains(p.data, []byte("managedFields")) && !bytes.Contains(p.data, []byte(`\u00`)):
+		// They are often half of the object, and a result without them keeps the old ones.
+		old = fieldmanager.WithoutEntries(old).(registry.Object)
+	}
+	return e.fromHub(old.DeepCopyObject().(registry.Object), true)
+}
+
 // patchScale handles PATCH of the scale subresource.
 func (c *call) patchScale() error {
-	p, opts, err := c.newPatcher()
+	p, err := c.newPatcher(scaleKind, newScale)
 	if err != nil {
 		return err
 	}
-	p.kind, p.new = scaleKind, newScale
-	return c.scale(asUpdate(opts), func(_ context.Context, scale *autoscalingv1.Scale) (*autoscalingv1.Scale, error) {
+	return c.scale(asUpdate(p.opts), func(_ context.Context, scale *autoscalingv1.Scale) (*autoscalingv1.Scale, error) {
 		scale.SetGroupVersionKind(scaleKind)
 		out, err := p.apply(scale)
 		if err != nil {
 			return nil, err
 		}
 		after := out.(*autoscalingv1.Scale)
+		if p.config == nil {
+			c.updateFields(scale, after, p.opts.FieldManager)
+		}
 		return after, c.checkTarget(after)
 	})
 }
 
-// apply patches an object of the request's version. The object's kind must be set.
+// apply patches an object of the request's version.
 func (p *patcher) apply(current runtime.Object) (out runtime.Object, err error) {
 	err = p.c.guardInput(func() error {
 		out, err = p.applied(current)
@@ -154,6 +183,9 @@ func (p *patcher) apply(current runtime.Object) (out runtime.Object, err error) 
 }
 
 func (p *patcher) applied(current runtime.Object) (runtime.Object, error) {
+	if p.config != nil {
+		return p.merge(current)
+	}
 	if p.typ == types.StrategicMergePatchType {
 		return p.strategic(current)
 	}

@@ -146,8 +146,10 @@ func (c *call) updateScale() error {
 	if err := c.checkTarget(scale); err != nil {
 		return err
 	}
-	return c.scale(opts, func(context.Context, *autoscalingv1.Scale) (*autoscalingv1.Scale, error) {
-		return scale.DeepCopy(), nil
+	return c.scale(opts, func(_ context.Context, current *autoscalingv1.Scale) (*autoscalingv1.Scale, error) {
+		after := scale.DeepCopy()
+		c.updateFields(current, after, opts.FieldManager)
+		return after, nil
 	})
 }
 
@@ -167,6 +169,7 @@ func (c *call) scale(opts *metav1.UpdateOptions, change func(context.Context, *a
 		if err != nil {
 			return nil, apierrors.NewBadRequest(err.Error())
 		}
+		passFields := c.scaleFields(old, before)
 		current, missing := before.DeepCopy(), c.missingReplicas(old)
 		if missing != "" {
 			current.Spec.Replicas = noReplicas
@@ -189,7 +192,7 @@ func (c *call) scale(opts *metav1.UpdateOptions, change func(context.Context, *a
 			obj.SetResourceVersion(after.ResourceVersion)
 		}
 		c.sub.Scale.Set(obj, after.Spec.Replicas)
-		return obj, nil
+		return obj, passFields(after, obj)
 	}, registry.Hooks{}, registry.UpdateOptions{DryRun: dryRun})
 	if err != nil {
 		return err
@@ -204,7 +207,7 @@ func (c *call) admitScale(opts *metav1.UpdateOptions, before, after *autoscaling
 	a := c.admissionAttributes(admission.Update, c.info.Name, opts, dryRun)
 	a.Kind, a.Object, a.OldObject = scaleKind, after, before
 	a.Versions = versions{c.s.routes.Load(), c.endpoint, scaleKind}
-	if err := c.s.cfg.Admission.Admit(c.ctx, a); err != nil {
+	if err := c.admitKeepingFields(after, func() error { return c.s.cfg.Admission.Admit(c.ctx, a) }); err != nil {
 		return err
 	}
 	return c.s.cfg.Admission.Validate(c.ctx, a)

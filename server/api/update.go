@@ -42,9 +42,10 @@ func (c *call) update(store *registry.Store, rules *registry.Strategy) error {
 		}
 		return in.DeepCopyObject().(registry.Object), nil
 	}
-	w, err := store.Update(c.ctx, c.namespace(), c.info.Name, change, c.hooks(admission.Update, c.info.Name, opts, dryRun), registry.UpdateOptions{
+	hooks := c.tracked(c.hooks(admission.Update, c.info.Name, opts, dryRun), opts.FieldManager)
+	w, err := store.Update(c.ctx, c.namespace(), c.info.Name, change, hooks, registry.UpdateOptions{
 		Strategy: rules, UID: in.GetUID(), DryRun: dryRun,
-		Creating: c.mayCreate, CreateHooks: c.hooks(admission.Create, c.info.Name, asCreate(opts), dryRun),
+		Creating: c.mayCreate, CreateHooks: c.tracked(c.hooks(admission.Create, c.info.Name, asCreate(opts), dryRun), opts.FieldManager),
 	})
 	if err != nil {
 		return err

@@ -9,12 +9,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/managedfields"
 
 	"skiff/server/admission"
+	"skiff/server/fieldmanager"
 	"skiff/server/registry"
 	"skiff/server/typeconverter"
 )
 
 // versions converts a request's object between the versions of its resource. It implements
-// admission.Versions.
+// admission.Versions and fieldmanager.Versions.
 type versions struct {
 	routes   *routes
 	endpoint *endpoint
@@ -95,6 +96,32 @@ func (v versions) TypeConverter(kind schema.GroupVersionKind) (managedfields.Typ
 		}
 	}
 	return nil, fmt.Errorf("%s has no subresource of kind %s", v.endpoint.gvr.GroupResource(), kind)
+}
+
+// Version implements fieldmanager.Versions.
+func (v versions) Version(gv schema.GroupVersion) (fieldmanager.Version, bool) {
+	e, err := v.of(gv.WithKind(v.kind.Kind))
+	if err != nil {
+		return fieldmanager.Version{}, false
+	}
+	return e.managed(), true
+}
+
+// ConvertVersion implements fieldmanager.Versions.
+func (v versions) ConvertVersion(obj runtime.Object, to schema.GroupVersionKind) (runtime.Object, error) {
+	from, err := v.of(obj.GetObjectKind().GroupVersionKind())
+	if err != nil {
+		return nil, err
+	}
+	hub, err := from.toHub(obj.DeepCopyObject())
+	if err != nil {
+		return nil, err
+	}
+	e, err := v.of(to)
+	if err != nil {
+		return nil, err
+	}
+	return e.fromHub(hub, true)
 }
 
 // of returns the endpoint that serves the objects as this kind.

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apiserver/pkg/apis/audit"
 	upstream "k8s.io/apiserver/pkg/audit"
 	"k8s.io/apiserver/pkg/authentication/user"
@@ -22,6 +23,8 @@ type Record struct {
 	context *upstream.AuditContext
 	long    bool
 	begun   bool
+	// omitManagedFields is the policy's option of this name.
+	omitManagedFields bool
 	// attempted describes the failed authentication, "" for an authenticated client.
 	attempted string
 	// object complements the object reference from the request's path.
@@ -64,8 +67,29 @@ func (r *Record) ResponseObject(js []byte) {
 	case len(js) > MaxEvent:
 		upstream.AddAuditAnnotation(r.ctx, truncatedAnnotation, "true")
 	default:
+		if r.omitManagedFields {
+			js = withoutManagedFields(js)
+		}
 		r.context.LogResponseObject(nil, &runtime.Unknown{Raw: js, ContentType: runtime.ContentTypeJSON})
 	}
+}
+
+// withoutManagedFields removes the managed fields of an object, or of the items of a list.
+func withoutManagedFields(js []byte) []byte {
+	var obj map[string]any
+	if utiljson.Unmarshal(js, &obj) != nil {
+		return js
+	}
+	items, _ := obj["items"].([]any)
+	for _, item := range append(items, obj) {
+		content, _ := item.(map[string]any)
+		metadata, _ := content["metadata"].(map[string]any)
+		delete(metadata, "managedFields")
+	}
+	if out, err := json.Marshal(obj); err == nil {
+		return out
+	}
+	return js
 }
 
 // The names of upstream's authorization annotations, and the values of the first one.

@@ -69,7 +69,7 @@ func (l *Log) begin(ctx context.Context, r *Request, config upstream.RequestAudi
 		return ctx, nil
 	}
 	ctx = upstream.WithAuditContext(ctx)
-	record := &Record{log: l, ctx: ctx, context: upstream.AuditContextFrom(ctx), long: r.Long}
+	record := &Record{log: l, ctx: ctx, context: upstream.AuditContextFrom(ctx), long: r.Long, omitManagedFields: config.OmitManagedFields}
 	if r.GetUser() == nil {
 		record.attempted = attempted(r.HTTP)
 	}

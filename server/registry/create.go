@@ -24,7 +24,7 @@ var errVersionSet = &apierrors.StatusError{ErrStatus: metav1.Status{
 	Status: metav1.StatusFailure, Code: http.StatusInternalServerError, Message: "resourceVersion should not be set on objects to be created",
 }}
 
-// Hooks are the admission steps of a write. Each may be nil. old is nil on create.
+// Hooks are the steps that the API server adds to a write. Any may be nil. old is nil on create.
 type Hooks struct {
 	// Admit may change obj in place.
 	Admit func(ctx context.Context, obj, old Object) error
@@ -32,6 +32,8 @@ type Hooks struct {
 	Validate func(ctx context.Context, obj, old Object) error
 	// Committer returns the Committer of the create or update that Validate has just accepted, or nil.
 	Committer func() Committer
+	// Shrink may remove what is dispensable from an object that is too large, in place.
+	Shrink func(obj Object)
 }
 
 func (h Hooks) admit(ctx context.Context, obj, old Object) error {
@@ -131,11 +133,8 @@ func (s *Store) createOnce(ctx context.Context, obj Object, h Hooks, dryRun bool
 	if err := h.validate(ctx, obj, nil); err != nil {
 		return WriteResult{}, err
 	}
-	value, err := s.codec.encode(obj)
+	value, err := s.encode(obj, nil, h)
 	if err != nil {
-		return WriteResult{}, apierrors.NewInternalError(err)
-	}
-	if err := s.checkSize(obj, value, nil); err != nil {
 		return WriteResult{}, err
 	}
 	if f := rules.MayCreate; f != nil {

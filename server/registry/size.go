@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"bytes"
 	"fmt"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -15,6 +16,19 @@ const (
 	deletionHeadroom = 4 << 10
 )
 
+// encode returns the value to store for an object. before is the value that it replaces.
+func (s *Store) encode(obj Object, before []byte, h Hooks) ([]byte, error) {
+	value, err := s.codec.encode(obj)
+	if err != nil {
+		return nil, apierrors.NewInternalError(err)
+	}
+	if err = s.checkSize(obj, value, before); err != nil && h.Shrink != nil {
+		h.Shrink(obj)
+		return s.encode(obj, before, Hooks{})
+	}
+	return value, err
+}
+
 // checkSize returns an error if the encoded object is too large. Objects that are being deleted
 // may exceed the limit; see deletionHeadroom.
 func (s *Store) checkSize(obj Object, value, before []byte) error {
@@ -22,7 +36,7 @@ func (s *Store) checkSize(obj Object, value, before []byte) error {
 	if obj.GetDeletionTimestamp() != nil {
 		most = max(most, len(before)) + deletionHeadroom
 	}
-	if len(value) <= most {
+	if len(value) <= most || bytes.Equal(value, before) {
 		return nil
 	}
 	return apierrors.NewRequestEntityTooLargeError(fmt.Sprintf("%s %q is too large: %d bytes, the limit is %d", s.gr, obj.GetName(), len(value), maxObjectSize))

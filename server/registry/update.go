@@ -206,15 +206,12 @@ func (s *Store) removeOnUpdate(ctx context.Context, key string, revision int64, 
 // replace writes obj over the item that old was decoded from. It skips the write if nothing
 // changed.
 func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, old Object, h Hooks, dryRun bool) (WriteResult, error) {
-	value, err := s.codec.encode(obj)
+	value, err := s.encode(obj, item.Value, h)
 	if err != nil {
-		return WriteResult{}, apierrors.NewInternalError(err)
-	}
-	if bytes.Equal(value, item.Value) {
-		return s.writeResult(obj, value, item.Revision), nil
-	}
-	if err := s.checkSize(obj, value, item.Value); err != nil {
 		return WriteResult{}, err
+	}
+	if bytes.Equal(value, item.Value) || s.revertTimes(obj, old, value, item.Value) {
+		return s.writeResult(obj, item.Value, item.Revision), nil
 	}
 	if dryRun {
 		return s.writeResult(obj, nil, item.Revision), nil

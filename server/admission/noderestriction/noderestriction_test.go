@@ -222,6 +222,8 @@ func TestAdmit(t *testing.T) {
 		"large status":               {update, "pods/status", pod("web", "box", message(256<<10)), pod("web", "box"), `bytes, node "box" may write at most 262144`},
 		"status of a large pod":      {update, "pods/status", pod("web", "box", args(1<<20), message(1)), pod("web", "box", args(1<<20)), ""},
 		"large status gets smaller":  {update, "pods/status", pod("web", "box", message(300<<10)), pod("web", "box", message(301<<10)), ""},
+		"many managers":              {update, "pods/status", pod("web", "box", managed("status", 256<<10)), pod("web", "box"), `bytes, node "box" may write at most 262144`},
+		"large managed spec":         {update, "pods/status", pod("web", "box", managed("", 256<<10), managed("status", 10)), pod("web", "box", managed("", 256<<10)), ""},
 		"large node":                 {create, "nodes", boxNode(label("x", strings.Repeat("x", 256<<10))), nil, `bytes, node "box" may write at most 262144`},
 		"large event":                {create, "events", &corev1.Event{Message: strings.Repeat("x", 64<<10)}, nil, `bytes, node "box" may write at most 65536`},
 		"delete own pod":             {del, "pods", nil, pod("web", "box"), ""},
@@ -383,4 +385,11 @@ func TestHostnameOfAnother(t *testing.T) {
 	p.Nodes = corelisters.NewNodeLister(at.Indexer(t, boxNode(func(n *corev1.Node) { n.Name = "bax" })))
 	err := p.Admit(t.Context(), at.Write(admission.Create, "nodes", boxNode(), nil, at.Node("box")))
 	at.Check(t, "a name that is taken", err, `node "box" is not allowed to have the label kubernetes.io/hostname of node "bax"`)
+}
+
+// managed adds an entry of managed fields with the given size.
+func managed(subresource string, size int) func(*corev1.Pod) {
+	return func(p *corev1.Pod) {
+		p.ManagedFields = append(p.ManagedFields, metav1.ManagedFieldsEntry{Subresource: subresource, FieldsV1: metav1.NewFieldsV1(strings.Repeat(" ", size))})
+	}
 }

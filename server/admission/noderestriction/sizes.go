@@ -3,6 +3,7 @@ package noderestriction
 import (
 	corev1 "k8s.io/api/core/v1"
 	resourcev1 "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
 	"skiff/server/admission"
@@ -30,7 +31,8 @@ func (w write) size() error {
 	case *corev1.Node, *resourcev1.ResourceSlice:
 	case *corev1.Pod:
 		if old, ok := w.OldObject.(*corev1.Pod); ok { // the user wrote the spec
-			parts = [][2]any{{&obj.ObjectMeta, &old.ObjectMeta}, {&obj.Status, &old.Status}}
+			parts = [][2]any{{withoutManagers(obj), withoutManagers(old)}, {&obj.Status, &old.Status}}
+			parts = append(parts, [2]any{statusManagers(obj), statusManagers(old)})
 			break
 		}
 		most = maxMade
@@ -49,6 +51,25 @@ func (w write) size() error {
 		}
 	}
 	return nil
+}
+
+// withoutManagers returns a pod's metadata without managed fields. These grow with the node's first
+// status, however large the user has made the metadata.
+func withoutManagers(pod *corev1.Pod) *metav1.ObjectMeta {
+	m := pod.ObjectMeta
+	m.ManagedFields = nil
+	return &m
+}
+
+// statusManagers returns the managed fields that writes of a pod's status can add.
+func statusManagers(pod *corev1.Pod) *metav1.ObjectMeta {
+	m := &metav1.ObjectMeta{}
+	for _, e := range pod.ManagedFields {
+		if e.Subresource == "status" {
+			m.ManagedFields = append(m.ManagedFields, e)
+		}
+	}
+	return m
 }
 
 // countMirrors returns an error if the node already has the maximum number of mirror pods.

@@ -5,7 +5,8 @@
 // A txtar file contains pairs of sections. "-- request --" has the method and path, headers, an
 // empty line and the body. "-- response --" has the status code, some headers, an empty line and
 // the body, with UIDs, times and generated names masked. "-- setup --" sections are requests that
-// must succeed. The flag -update rewrites the responses.
+// must succeed. Managed fields are left out; if the file's comment mentions them, they follow the
+// body. The flag -update rewrites the responses.
 package apitest
 
 import (
@@ -35,7 +36,7 @@ func Scripts(t *testing.T, pattern string, newHandler func(*testing.T) http.Hand
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
 			srv := httptest.NewServer(newHandler(t))
 			defer srv.Close()
-			script{t, srv}.run(file)
+			script{t: t, srv: srv}.run(file)
 		})
 	}
 }
@@ -43,6 +44,8 @@ func Scripts(t *testing.T, pattern string, newHandler func(*testing.T) http.Hand
 type script struct {
 	t   *testing.T
 	srv *httptest.Server
+	// managedFields is set if responses show them.
+	managedFields bool
 }
 
 func (s script) run(file string) {
@@ -50,6 +53,7 @@ func (s script) run(file string) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+	s.managedFields = strings.Contains(strings.ToLower(string(archive.Comment)), "managed fields")
 	var out []txtar.File
 	for i, section := range archive.Files {
 		switch section.Name {
@@ -127,7 +131,10 @@ func (s script) converse(request string) string {
 	if _, err := io.Copy(&out, resp.Body); err != nil {
 		s.t.Fatal(err)
 	}
-	text := strings.ReplaceAll(out.String(), s.srv.Listener.Addr().String(), "SERVER")
+	text, entries := cutManagedFields(strings.ReplaceAll(out.String(), s.srv.Listener.Addr().String(), "SERVER"))
+	if s.managedFields {
+		text += entries
+	}
 	for _, m := range masks {
 		text = m.what.ReplaceAllString(text, m.with)
 	}

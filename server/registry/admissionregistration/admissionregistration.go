@@ -111,6 +111,7 @@ func ValidatingAdmissionPolicies() *registry.Resource {
 			return []any{p.Name, int64(len(p.Spec.Validations)), paramKind(p.Spec.ParamKind), table.Since(p.CreationTimestamp)}
 		}),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
+			ResetFields: []string{"metadata", "spec"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, p, old *policy) {
 				p.Spec = old.Spec
 				metav1.ResetObjectMetaForStatus(&p.ObjectMeta, &old.ObjectMeta)

@@ -59,6 +59,7 @@ func APIServices() *registry.Resource {
 			return []any{s.Name, host, availability(s), table.Since(s.CreationTimestamp)}
 		}),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
+			ResetFields: []string{"metadata", "spec"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, s, old *service) {
 				s.Spec, s.Labels, s.Annotations = old.Spec, old.Labels, old.Annotations
 				s.Finalizers, s.OwnerReferences = old.Finalizers, old.OwnerReferences

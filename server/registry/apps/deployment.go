@@ -37,7 +37,8 @@ func Deployments() *registry.Resource {
 		Cells:   registry.Cells(deploymentCells),
 		Subresources: []registry.Subresource{
 			{Name: "status", Update: &registry.Strategy{
-				Default: registry.Default(defaultDeployment),
+				ResetFields: []string{"spec", "metadata.labels"},
+				Default:     registry.Default(defaultDeployment),
 				PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, d, old *appsv1.Deployment) {
 					d.Spec, d.Labels = old.Spec, old.Labels
 				}),

@@ -51,6 +51,7 @@ func CertificateSigningRequests(d Deps) *registry.Resource {
 		Versions:   []registry.Version{{Name: "v1", New: registry.New[csr](), NewList: registry.New[certificatesv1.CertificateSigningRequestList]()}},
 		Strategy: registry.Strategy{
 			PrepareCreate: registry.Prepare(prepareCSR),
+			ResetFields:   []string{"spec", "status"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, c, old *csr) {
 				c.Spec, c.Status = old.Spec, old.Status
 			}),
@@ -74,6 +75,7 @@ func CertificateSigningRequests(d Deps) *registry.Resource {
 		Cells: registry.Cells(csrCells),
 		Subresources: []registry.Subresource{
 			{Name: "status", Update: &registry.Strategy{
+				ResetFields: []string{"spec", "status.conditions"},
 				PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, c, old *csr) {
 					c.Spec = old.Spec
 					keepConditions(c, old, certificatesv1.CertificateApproved)
@@ -84,6 +86,7 @@ func CertificateSigningRequests(d Deps) *registry.Resource {
 				AllowUnconditionalUpdate: true,
 			}},
 			{Name: "approval", Update: &registry.Strategy{
+				ResetFields: []string{"spec", "status.certificate"},
 				PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, c, old *csr) {
 					stampConditions(c, old, metav1.NewTime(d.now()))
 					conditions := c.Status.Conditions
@@ -254,6 +257,7 @@ func PodCertificateRequests(d Deps) *registry.Resource {
 			}
 		}),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
+			ResetFields: []string{"metadata", "spec"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, p, old *pcr) {
 				p.Spec = old.Spec
 				metav1.ResetObjectMetaForStatus(&p.ObjectMeta, &old.ObjectMeta)

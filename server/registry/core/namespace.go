@@ -62,6 +62,7 @@ func namespaces() *registry.Resource {
 			ValidateUpdate: registry.ValidateUpdate(validateNamespaceStatus),
 		}},
 		{Name: "finalize", Verbs: []string{"update"}, Update: &registry.Strategy{
+			ResetFields:   []string{"status"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, ns, old *corev1.Namespace) { ns.Status = old.Status }),
 			ValidateUpdate: registry.ValidateUpdate(func(_ context.Context, ns, _ *corev1.Namespace) field.ErrorList {
 				return validateNamespaceFinalizers(ns, path("spec", "finalizers").Index)

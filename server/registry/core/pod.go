@@ -89,12 +89,14 @@ func pods(d Deps) *registry.Resource {
 func podUpdates() []registry.Subresource {
 	return []registry.Subresource{
 		{Name: "status", Update: &registry.Strategy{
+			ResetFields:    []string{"spec", "metadata.deletionTimestamp", "metadata.ownerReferences"},
 			PrepareUpdate:  registry.PrepareUpdate(preparePodStatus),
 			ValidateUpdate: registry.ValidateUpdate(validatePodStatus),
 			Warnings:       podStatusWarnings,
 		}},
 		{Name: "ephemeralcontainers", Update: &registry.Strategy{
-			Generation: true,
+			WritableFields: []string{"spec.ephemeralContainers"},
+			Generation:     true,
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, p, old *corev1.Pod) {
 				added := p.Spec.EphemeralContainers
 				keepAllBut(p, old)
@@ -106,6 +108,10 @@ func podUpdates() []registry.Subresource {
 			}),
 		}},
 		{Name: "resize", Update: &registry.Strategy{
+			WritableFields: []string{
+				"spec.containers.*.resources", "spec.containers.*.resizePolicy",
+				"spec.initContainers.*.resources", "spec.initContainers.*.resizePolicy",
+			},
 			Generation:    true,
 			PrepareUpdate: registry.PrepareUpdate(preparePodResize),
 			ValidateUpdate: registry.ValidateUpdate(func(_ context.Context, p, old *corev1.Pod) field.ErrorList {

@@ -58,6 +58,7 @@ func FlowSchemas() *registry.Resource {
 			return []any{s.Name, s.Spec.PriorityLevelConfiguration.Name, int64(s.Spec.MatchingPrecedence), method, table.Since(s.CreationTimestamp), missing}
 		}),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
+			ResetFields: []string{"metadata", "spec"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, s, old *schema) {
 				s.Spec = old.Spec
 				metav1.ResetObjectMetaForStatus(s, old)
@@ -96,6 +97,7 @@ func PriorityLevelConfigurations() *registry.Resource {
 		},
 		Cells: registry.Cells(levelCells),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
+			ResetFields: []string{"metadata", "spec"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, l, old *level) {
 				l.Spec = old.Spec
 				metav1.ResetObjectMetaForStatus(l, old)

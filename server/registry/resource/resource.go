@@ -76,6 +76,7 @@ func DeviceTaintRules() *registry.Resource {
 			return []any{r.Name, r.Spec.Taint.Key, r.Spec.Taint.Value, string(r.Spec.Taint.Effect), added, table.Since(r.CreationTimestamp)}
 		}),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
+			ResetFields: []string{"metadata", "spec"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, r, old *rule) {
 				r.Spec = old.Spec
 				metav1.ResetObjectMetaForStatus(&r.ObjectMeta, &old.ObjectMeta)
@@ -115,6 +116,7 @@ func ResourceClaims() *registry.Resource {
 		},
 		Cells: registry.Cells(func(c *claim) []any { return []any{c.Name, claimState(c), table.Since(c.CreationTimestamp)} }),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
+			ResetFields: []string{"metadata", "spec"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, c, old *claim) {
 				c.Spec = old.Spec
 				metav1.ResetObjectMetaForStatus(&c.ObjectMeta, &old.ObjectMeta)

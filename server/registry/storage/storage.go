@@ -94,6 +94,7 @@ func VolumeAttachments() *registry.Resource {
 			}
 		}),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
+			ResetFields: []string{"metadata", "spec"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, a, old *storagev1.VolumeAttachment) {
 				a.Spec = old.Spec
 				metav1.ResetObjectMetaForStatus(&a.ObjectMeta, &old.ObjectMeta)
@@ -145,6 +146,7 @@ func CSINodes() *registry.Resource {
 			return []any{n.Name, int64(len(n.Spec.Drivers)), table.Since(n.CreationTimestamp)}
 		}),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
+			ResetFields: []string{"metadata", "spec"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, n, old *storagev1.CSINode) {
 				n.Spec = old.Spec
 				metav1.ResetObjectMetaForStatus(&n.ObjectMeta, &old.ObjectMeta)

@@ -40,6 +40,7 @@ func StorageVersionMigrations() *registry.Resource {
 		},
 		Cells: registry.Cells(func(m *migration) []any { return []any{m.Name, m.Spec.Resource.String(), state(m)} }),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
+			ResetFields: []string{"metadata", "spec"},
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, m, old *migration) {
 				m.Spec = old.Spec
 				metav1.ResetObjectMetaForStatus(&m.ObjectMeta, &old.ObjectMeta)

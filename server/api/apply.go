@@ -1,0 +1,79 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/yaml"
+
+	"skiff/server/registry"
+)
+
+// configuration is the body of a server-side apply.
+type configuration struct {
+	object *unstructured.Unstructured
+	// duplicates is the error of strict decoding. Unknown fields are always errors.
+	duplicates error
+}
+
+// decodeConfiguration decodes the body of a server-side apply. That is YAML, but nearly all clients
+// send JSON.
+func (p *patcher) decodeConfiguration() error {
+	js, isYAML := p.data, !json.Valid(p.data)
+	if isYAML {
+		var err error
+		if js, err = yamlToJSON(p.data); err != nil && bytes.HasPrefix(bytes.TrimSpace(p.data), []byte("{")) {
+			return fmt.Errorf("error decoding patch: error converting YAML to JSON: %w", err)
+		} else if err != nil {
+			return fmt.Errorf("error encoding patch: %w", err)
+		}
+	}
+	if err := checkNesting(js); err != nil {
+		return err
+	}
+	p.c.record.Patch(js)
+	if err := checkQuantities(js, p.new); err != nil {
+		return fmt.Errorf("error decoding patch: %w", err)
+	}
+	config := &configuration{object: &unstructured.Unstructured{}}
+	faults, err := unmarshal(js, config.object, p.strict)
+	if err != nil {
+		return fmt.Errorf("error decoding patch: error unmarshaling JSON: while decoding JSON: %w", err)
+	}
+	if isYAML && !p.strict.ignores() || len(faults) > 0 {
+		if _, err := yaml.YAMLToJSONStrict(p.data); err != nil {
+			config.duplicates = fmt.Errorf("error converting YAML to JSON: %w", err)
+		}
+	}
+	p.config = config
+	return nil
+}
+
+// merge applies the configuration to an object of the request's version, or to nil if there is
+// none.
+func (p *patcher) merge(live runtime.Object) (runtime.Object, error) {
+	out, err := p.c.fieldManager().Apply(live, p.config.object, p.opts.FieldManager, ptr.Deref(p.opts.Force, false))
+	switch {
+	case err != nil || p.config.duplicates == nil:
+		return out, err
+	case p.strict == metav1.FieldValidationStrict:
+		return nil, apierrors.NewBadRequest(fmt.Sprintf("error strict decoding patch: %v", p.config.duplicates))
+	}
+	p.c.warnStrict([]error{p.config.duplicates})
+	return out, nil
+}
+
+// checkNew rejects a configuration for a missing object if it is meant for one that existed.
+func (p *patcher) checkNew(obj registry.Object) error {
+	if obj.GetUID() == "" {
+		return nil
+	}
+	return apierrors.NewConflict(p.c.endpoint.gvr.GroupResource(), p.c.info.Name,
+		fmt.Errorf("uid mismatch: the provided object specified uid %s, and no existing object was found", obj.GetUID()))
+}

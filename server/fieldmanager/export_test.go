@@ -1,0 +1,9 @@
+package fieldmanager
+
+// The two ways to a result, for tests that compare them.
+var (
+	UpdateDirectly  = Manager.update
+	UpdateByLibrary = Manager.updateByLibrary
+	ApplyDirectly   = Manager.apply
+	ApplyByLibrary  = Manager.applyByLibrary
+)
