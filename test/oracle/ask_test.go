@@ -133,6 +133,7 @@ func (s *server) send(t *testing.T, r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
+	req.Header.Set("User-Agent", manager)
 	req.Header.Set("Accept", or(r.accept, mediaJSON))
 	req.Header.Set("Content-Type", or(r.content, mediaJSON))
 	resp, err := s.RoundTrip(req)

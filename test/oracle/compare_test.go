@@ -43,10 +43,12 @@ func compare(upstream, skiff answer) (list []difference) {
 	return list
 }
 
-// dropSystemFields removes metadata that differs between servers, and that of server-side apply.
+// dropSystemFields removes metadata that differs between servers.
 func dropSystemFields(body map[string]any) {
 	if meta, ok := body["metadata"].(map[string]any); ok {
-		delete(meta, "managedFields")
+		if list, ok := meta["managedFields"].([]any); ok {
+			meta["managedFields"] = managedFields(list)
+		}
 		delete(meta, "resourceVersion")
 	}
 }

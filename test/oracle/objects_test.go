@@ -93,7 +93,7 @@ func fields(t *testing.T, obj any) map[string]any {
 	return m
 }
 
-// manifest compares the creation of a manifest, then updates and patches.
+// manifest compares the creation of a manifest, then updates, patches and applies.
 func (c *comparison) manifest(t *testing.T, m manifest) {
 	collection := m.path(m.namespace(), "")
 	create := func(obj runtime.Object) request {
@@ -118,6 +118,7 @@ func (c *comparison) manifest(t *testing.T, m manifest) {
 		c.mutants(t, m, "status", func(mu *mutator) request { return update(object+"/status", mu.status(m.obj)) })
 		c.mutants(t, m, "status table", func(mu *mutator) request { return asTable(update(object+"/status", mu.status(m.obj))) })
 	}
+	c.applies(t, m, object)
 }
 
 func (m manifest) namespace() string {
@@ -130,12 +131,16 @@ func (m manifest) namespace() string {
 // mutants sends one request in each round. The mutants are the same in each run.
 func (c *comparison) mutants(t *testing.T, m manifest, verb string, next func(*mutator) request) {
 	t.Helper()
-	seed := fnv.New64a()
-	seed.Write([]byte(verb + " " + m.test() + "/" + m.file))
-	mu := &mutator{Rand: rand.New(rand.NewPCG(1, seed.Sum64())), enums: c.enums}
+	mu := c.mutator(m, verb)
 	for range c.rounds {
 		c.check(t, m, verb, next(mu))
 	}
+}
+
+func (c *comparison) mutator(m manifest, verb string) *mutator {
+	seed := fnv.New64a()
+	seed.Write([]byte(verb + " " + m.test() + "/" + m.file))
+	return &mutator{Rand: rand.New(rand.NewPCG(1, seed.Sum64())), enums: c.enums}
 }
 
 func asTable(r request) request {
