@@ -70,6 +70,7 @@ func (c *Client) Run(ctx context.Context) error {
 	}{
 		{"watch", c.watches},
 		{"create", c.creates},
+		{"apply", c.applies},
 		{"list and delete", c.lists},
 		{"schedule", c.scheduling},
 	} {
