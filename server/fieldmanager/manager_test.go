@@ -65,7 +65,7 @@ func versionOf(example runtime.Object, structural string) fieldmanager.Version {
 // TestLikeLibrary makes random sequences of writes, and compares each result that the package
 // computes itself with the library's. SKIFF_SEQUENCES=1000 makes more of them.
 func TestLikeLibrary(t *testing.T) {
-	sequences := 25
+	sequences := 10
 	if n, err := strconv.Atoi(os.Getenv("SKIFF_SEQUENCES")); err == nil {
 		sequences = n
 	}

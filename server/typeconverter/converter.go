@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"weak"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -17,7 +18,9 @@ import (
 // Converter is the managedfields.TypeConverter of one version of a kind. It does not look at the
 // kind of the objects that it converts. It is safe for concurrent use.
 type Converter struct {
-	load func() (*Type, error)
+	newObject  func() runtime.Object
+	structural func() (*spec.Schema, error)
+	loaded     atomic.Pointer[Type]
 
 	mu sync.Mutex
 	// schema is several times larger than the Type, rarely needed and quickly made.
@@ -27,28 +30,37 @@ type Converter struct {
 // New returns the converter for the objects that newObject creates. If these are unstructured,
 // structural returns their schema; it may be nil. Neither is called before the first use.
 func New(newObject func() runtime.Object, structural func() (*spec.Schema, error)) *Converter {
-	return &Converter{load: sync.OnceValues(func() (*Type, error) {
-		obj := newObject()
-		if _, ok := obj.(runtime.Unstructured); !ok {
-			return ofStruct(reflect.TypeOf(obj)), nil
-		}
-		if structural == nil {
-			return ofSchema(nil)
-		}
-		s, err := structural()
-		if err != nil {
-			return nil, err
-		}
-		return ofSchema(s)
-	})}
+	return &Converter{newObject: newObject, structural: structural}
 }
 
-// Type returns the type of the objects.
-func (c *Converter) Type() (*Type, error) { return c.load() }
+// Type returns the type of the objects. After an error, the next call tries again.
+func (c *Converter) Type() (*Type, error) {
+	if t := c.loaded.Load(); t != nil {
+		return t, nil
+	}
+	t, err := c.load()
+	c.loaded.CompareAndSwap(nil, t)
+	return t, err
+}
+
+func (c *Converter) load() (*Type, error) {
+	obj := c.newObject()
+	if _, ok := obj.(runtime.Unstructured); !ok {
+		return ofStruct(reflect.TypeOf(obj)), nil
+	}
+	if c.structural == nil {
+		return ofSchema(nil)
+	}
+	s, err := c.structural()
+	if err != nil {
+		return nil, err
+	}
+	return ofSchema(s)
+}
 
 // ObjectToTyped implements managedfields.TypeConverter.
 func (c *Converter) ObjectToTyped(obj runtime.Object, opts ...typed.ValidationOptions) (*typed.TypedValue, error) {
-	t, err := c.load()
+	t, err := c.Type()
 	if err != nil {
 		return nil, err
 	}
