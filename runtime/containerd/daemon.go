@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -25,6 +26,8 @@ var started atomic.Bool
 
 // Daemon is a running containerd.
 type Daemon struct {
+	// id differs at each start.
+	id          string
 	cfg         Config
 	snapshotter string
 	log         *slog.Logger
@@ -49,7 +52,7 @@ func New(cfg Config) (*Daemon, error) {
 	if !started.CompareAndSwap(false, true) {
 		return nil, ErrStarted
 	}
-	d := &Daemon{cfg: cfg, log: cfg.Logger, failed: make(chan error, 1)}
+	d := &Daemon{id: rand.Text(), cfg: cfg, log: cfg.Logger, failed: make(chan error, 1)}
 	routeLogs(cfg.Logger, d.fail)
 	if err := d.start(context.Background()); err != nil {
 		return nil, fmt.Errorf("start containerd: %w", err)
@@ -218,6 +221,7 @@ func (d *Daemon) setEnvironment() error {
 	}
 	return errors.Join(
 		os.Setenv("PATH", strings.Join(path, ":")),
+		os.Setenv(daemonIDVariable, d.id),
 		os.Setenv(disablePigz, "true"),
 		os.Setenv(disableIgzip, "true"),
 	)

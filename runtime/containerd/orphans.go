@@ -19,6 +19,10 @@ import (
 // of the bundle. The next daemon does not know them, nor the sockets of killed shims, and would
 // never remove them.
 
+// daemonIDVariable is an environment variable that shims inherit from the daemon that starts them. Their
+// age does not tell whose they are: a shim's start can outlast the daemon that asked for it.
+const daemonIDVariable = "CONTAINERD_DAEMON_ID"
+
 // removeDeletedBundles completes the deletion of bundles. No daemon may use the layout.
 func (l Layout) removeDeletedBundles() error {
 	bundles, err := l.deletedBundles()
@@ -33,23 +37,19 @@ func (l Layout) removeDeletedBundles() error {
 }
 
 // cleanUpOrphans kills shims, and removes sockets and network namespaces, that an earlier daemon
-// left behind. Because sandboxes may be created meanwhile, it only considers shims that are older
-// than this process, and the given files, which existed before the daemon started.
+// left behind. Because sandboxes may be created meanwhile, it only considers the shims of other
+// daemons, and the given files, which existed before the daemon started.
 func (d *Daemon) cleanUpOrphans(ctx context.Context, sockets, netns []string) error {
-	started, err := startTime(os.Getpid())
-	if err != nil {
-		return err
-	}
 	return errors.Join(
-		killUntilGone(ctx, "orphaned shims", func() ([]int, error) { return orphanedShims(d.cfg.grpcAddress(), started) }),
+		killUntilGone(ctx, "orphaned shims", func() ([]int, error) { return orphanedShims(d.cfg.grpcAddress(), d.id) }),
 		removeDeadSockets(sockets),
 		d.removeOrphanedNetNS(ctx, netns),
 	)
 }
 
-// orphanedShims returns the shims of this layout that were started before the given time, in ticks
-// since boot, and have neither a bundle nor child processes.
-func orphanedShims(address string, before uint64) ([]int, error) {
+// orphanedShims returns the shims of this layout that another daemon than the one with this ID has
+// started, and that have neither a bundle nor child processes.
+func orphanedShims(address, daemonID string) ([]int, error) {
 	procs, err := shims(address)
 	if err != nil || len(procs) == 0 {
 		return nil, err
@@ -59,8 +59,8 @@ func orphanedShims(address string, before uint64) ([]int, error) {
 		return nil, err
 	}
 	return slices.DeleteFunc(procs, func(pid int) bool {
-		started, err := startTime(pid)
-		if err != nil || started >= before || parents[pid] {
+		ours, err := hasVariable(pid, daemonIDVariable, daemonID)
+		if err != nil || ours || parents[pid] {
 			return true
 		}
 		deleted, err := bundleDeleted(pid)

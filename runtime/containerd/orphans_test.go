@@ -2,6 +2,7 @@ package containerd_test
 
 import (
 	"bytes"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -16,7 +17,6 @@ import (
 func init() {
 	steps["orphans"] = stepOrphans
 	steps["idle"] = func(*testing.T, *box) { select {} }
-	steps["nothing"] = func(*testing.T, *box) {}
 }
 
 // TestOrphans checks the cleanup after a killed daemon. It creates a shim without a bundle, a
@@ -44,7 +44,6 @@ func TestOrphans(t *testing.T) {
 	dead, live := listen(t, filepath.Join(sockets, "dead")), listen(t, filepath.Join(sockets, "live"))
 	dead.SetUnlinkOnClose(false)
 	dead.Close()
-	b.step(t, "nothing") // takes longer than a clock tick, so that the shims are older than the daemon
 	b.step(t, "orphans")
 	if err := orphan.Wait(); err == nil || err.Error() != "signal: killed" {
 		t.Errorf("the shim without a bundle ended with %v", err)
@@ -100,7 +99,12 @@ func (b *box) fakeShim(t *testing.T, gone bool) *exec.Cmd {
 }
 
 func stepOrphans(t *testing.T, b *box) {
+	late := b.fakeShim(t, true) // of an earlier daemon, but younger than this process
 	d := b.daemon(t)
+	eventually(t, "the shim that started late is killed", func() bool {
+		cmdline, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", late.Process.Pid))
+		return len(cmdline) == 0
+	})
 	if _, err := d.ImportImages(testContext(t), bytes.NewReader(dockerArchive(t, "busybox:test")), nil); err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -59,16 +60,10 @@ func parentPIDs() (map[int]bool, error) {
 	return found, nil
 }
 
-// startTime returns when a process was started, in ticks since boot.
-func startTime(pid int) (uint64, error) {
-	fields, err := statFields(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
-	}
-	if len(fields) < 20 {
-		return 0, fmt.Errorf("/proc/%d/stat has %d fields", pid, len(fields))
-	}
-	return strconv.ParseUint(fields[19], 10, 64)
+// hasVariable reports whether a process was started with an environment variable.
+func hasVariable(pid int, name, value string) (bool, error) {
+	environment, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
+	return slices.Contains(strings.Split(string(environment), "\x00"), name+"="+value), err
 }
 
 // statFields returns the fields of /proc/PID/stat, starting with the third, the state. The second
