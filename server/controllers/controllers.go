@@ -175,7 +175,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		must(podgc.New(d.Client, d.Informers, d.Clock, d.TerminatedPodGCThreshold)),
 
 		// Volumes.
-		must(persistentvolumebinder.New(d.Client, d.Informers, ev("persistentvolume-controller"), d.Clock)),
+		must(persistentvolumebinder.New(d.Client, d.Informers, ev("persistentvolume-controller"), d.Clock, d.builtInProvisioner())),
 		must(pvcprotection.New(d.Client, d.Informers, d.Clock)),
 		pvprotection.New(d.Client, d.Informers),
 		vacprotection.New(d.Client, d.Informers),
@@ -211,4 +211,12 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		list = append(list, localvolume.New(d.Client, d.Informers, ev(localvolume.Provisioner), d.LocalVolumes)...)
 	}
 	return list, errors.Join(errs...)
+}
+
+// builtInProvisioner returns the name of the provisioner of local volumes, "" if it is disabled.
+func (d *Deps) builtInProvisioner() string {
+	if d.LocalVolumes == nil {
+		return ""
+	}
+	return localvolume.Provisioner
 }

@@ -39,6 +39,8 @@ type reconciler struct {
 	client kubernetes.Interface
 	events record.EventRecorder
 	clock  clock.PassiveClock
+	// builtIn is the provisioner that is known to run. It explains its delays itself.
+	builtIn string
 
 	claims, volumes, pods cache.Indexer
 	classes               storagelisters.StorageClassLister
@@ -54,11 +56,12 @@ type reconciler struct {
 	recyclers  recyclers
 }
 
-// New returns the controller. Its keys are those of claims and volumes.
-func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, clk clock.PassiveClock) (reconcile.Controller, error) {
+// New returns the controller. Its keys are those of claims and volumes. builtIn is the name of the provisioner
+// that runs in this process, "" if there is none.
+func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, clk clock.PassiveClock, builtIn string) (reconcile.Controller, error) {
 	claim, vol, pod, class, node := f.PersistentVolumeClaims(), f.PersistentVolumes(), f.Pods(), f.StorageClasses(), f.Nodes()
 	r := &reconciler{
-		client: client, events: events, clock: clk,
+		client: client, events: events, clock: clk, builtIn: builtIn,
 		claims: claim.Informer().GetIndexer(), volumes: vol.Informer().GetIndexer(), pods: pod.Informer().GetIndexer(),
 		classes: classLister{class.Lister(), client}, nodes: node.Lister(),
 		notices: notices{clock: clk}, placements: placements{clock: clk},

@@ -9,7 +9,7 @@ import (
 )
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {
-	c, err := persistentvolumebinder.New(e.Client, e.Informers, e.Events, e.Clock)
+	c, err := persistentvolumebinder.New(e.Client, e.Informers, e.Events, e.Clock, "skiff.io/local")
 	return []reconcile.Controller{c}, err
 }
 

@@ -53,6 +53,9 @@ func (r *reconciler) provision(ctx context.Context, c *corev1.PersistentVolumeCl
 		_, err := r.updateClaim(ctx, c)
 		return reconcile.Result{}, err // its event continues
 	}
+	if provisioner == r.builtIn {
+		return reconcile.Result{}, nil
+	}
 	return r.wait(c, corev1.EventTypeNormal, "ExternalProvisioning", fmt.Sprintf("Waiting for a volume to be created either by the external provisioner '%s' "+
 		"or manually by the system administrator. If volume creation is delayed, please verify that the provisioner is running and correctly registered.", provisioner)), nil
 }
