@@ -135,13 +135,27 @@ func (s *session) login(ctx context.Context, address string) (*settings, error) 
 	if err := s.bind(conn.(*net.TCPConn)); err != nil {
 		return nil, err
 	}
-	l := &login{target: &s.target, isid: isid(s.target.ID), exchange: func(ctx context.Context, header, data []byte) ([]byte, error) {
-		return s.kernel.exchange(ctx, s.id, s.events, header, data)
-	}}
+	l := &login{target: &s.target, isid: isid(s.target.ID), exchange: s.exchangeLogin}
 	if err := l.run(ctx); err != nil {
 		return nil, err
 	}
 	return &l.settings, nil
+}
+
+// exchangeLogin sends a PDU of a login, and waits for the answer. The kernel has one task for all these PDUs. It
+// passes on an answer before it frees the task, and refuses the next PDU until then.
+func (s *session) exchangeLogin(ctx context.Context, header, data []byte) ([]byte, error) {
+	for delay := time.Millisecond; ; delay *= 2 {
+		answer, err := s.kernel.exchange(ctx, s.id, s.events, header, data)
+		if !errors.Is(err, syscall.EPERM) {
+			return answer, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(delay):
+		}
+	}
 }
 
 // bind replaces the connection of the session.

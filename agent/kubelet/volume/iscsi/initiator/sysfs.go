@@ -99,7 +99,7 @@ func addDisk(ctx context.Context, session uint32, lun int) (string, error) {
 	defer cancel()
 	for delay := 5 * time.Millisecond; ; delay = min(2*delay, time.Second) {
 		path, known := disk(session, lun)
-		if _, err := os.Stat(path); path != "" && err == nil {
+		if path != "" && canOpen(path) {
 			return path, nil
 		}
 		if !known {
@@ -111,6 +111,15 @@ func addDisk(ctx context.Context, session uint32, lun int) (string, error) {
 		case <-time.After(delay):
 		}
 	}
+}
+
+// canOpen reports whether a disk is usable. The kernel creates its device some time before that.
+func canOpen(device string) bool {
+	f, err := os.Open(device)
+	if err == nil {
+		f.Close()
+	}
+	return err == nil
 }
 
 // removeDisk removes a disk from the kernel, after the target has saved its cache. If force is true, all commands for
