@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
 	"sync"
 	"time"
 
@@ -104,24 +105,21 @@ func (c *Collector) read(all bool) ([]podUsage, error) {
 	if c.Cgroups == nil {
 		return nil, errNoCgroups
 	}
-	r := c.Cgroups.Reader()
-	defer r.Close()
-	return c.readPods(r, all)
-}
-
-func (c *Collector) readPods(r *cgroup.Reader, all bool) ([]podUsage, error) {
-	var out []podUsage
-	for _, p := range c.Pods() {
-		one, err := c.readPod(r, p, all)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
+	pods := c.Pods()
+	out := make([]podUsage, len(pods))
+	err := inParts(len(pods), func(from, to int) error {
+		r := c.Cgroups.Reader()
+		defer r.Close()
+		for i := from; i < to; i++ {
+			if one, err := c.readPod(r, pods[i], all); err == nil {
+				out[i] = *one
+			} else if !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
 		}
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, *one)
-	}
-	return out, nil
+		return nil
+	})
+	return slices.DeleteFunc(out, func(p podUsage) bool { return p.usage == nil }), err
 }
 
 func (c *Collector) readPod(r *cgroup.Reader, p Pod, all bool) (*podUsage, error) {
