@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -41,13 +42,17 @@ func (w *worker) triggersRestartAll(i *instance) bool {
 
 // restartingAll reports whether a container has triggered a restart of all containers that is not
 // complete yet.
-func (w *worker) restartingAll() bool {
+func (w *worker) restartingAll() bool { return w.restartingAllBy(math.MaxInt64) }
+
+// restartingAllBy is like restartingAll for restarts that were triggered at or before a time, in nanoseconds
+// since 1970.
+func (w *worker) restartingAllBy(at int64) bool {
 	if !hasRestartAllRule(w.pod) {
 		return false
 	}
 	for i := range w.runtime.containers {
 		one := &w.runtime.containers[i]
-		if w.runtime.latest(one.Metadata.GetName()) == one && w.triggersRestartAll(one) {
+		if w.runtime.latest(one.Metadata.GetName()) == one && w.triggersRestartAll(one) && one.FinishedAt <= at {
 			return true
 		}
 	}

@@ -80,13 +80,16 @@ func (w *worker) decideTermination() {
 // mainContainersDone reports whether all main containers have ended and will not be restarted. The
 // sidecars must then end as well.
 func (w *worker) mainContainersDone() bool {
+	var ended int64
 	for i := range w.pod.Spec.Containers {
 		c := &w.pod.Spec.Containers[i]
-		if last := w.runtime.latest(c.Name); last == nil || last.State != stateExited || shouldRestart(w.pod, c, last.ExitCode) {
+		last := w.runtime.latest(c.Name)
+		if last == nil || last.State != stateExited || shouldRestart(w.pod, c, last.ExitCode) {
 			return false
 		}
+		ended = max(ended, last.FinishedAt)
 	}
-	return true
+	return !w.restartingAllBy(ended) // then they were stopped for a sidecar's rule
 }
 
 // checkDeadline terminates a pod that has exceeded its active deadline.
