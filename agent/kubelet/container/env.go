@@ -188,7 +188,7 @@ func (n *Node) envValue(ctx context.Context, r Request, e *environment, from *co
 				return "", false, fmt.Errorf("container %s not found", name)
 			}
 		}
-		value, err = fieldpath.Resource(from.ResourceFieldRef, target, n.Allocatable())
+		value, err = fieldpath.Resource(from.ResourceFieldRef, r.Pod, target, n.Allocatable())
 		return value, true, err
 	case from.ConfigMapKeyRef != nil:
 		return n.configMapValue(ctx, r.Pod.Namespace, from.ConfigMapKeyRef)

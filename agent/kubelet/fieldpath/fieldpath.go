@@ -72,8 +72,8 @@ func subscript(path string) (name, key string, ok bool) {
 }
 
 // Resource returns a container's request or limit in units of the divisor, rounded up. The limit
-// defaults to the node's allocatable, and the request to the container's limit.
-func Resource(ref *corev1.ResourceFieldSelector, c *corev1.Container, allocatable corev1.ResourceList) (string, error) {
+// defaults to the pod's limit or else the node's allocatable, and the request to the container's limit.
+func Resource(ref *corev1.ResourceFieldSelector, pod *corev1.Pod, c *corev1.Container, allocatable corev1.ResourceList) (string, error) {
 	divisor := resource.MustParse("1")
 	if !ref.Divisor.IsZero() {
 		divisor = ref.Divisor
@@ -85,7 +85,7 @@ func Resource(ref *corev1.ResourceFieldSelector, c *corev1.Container, allocatabl
 	resourceName := corev1.ResourceName(name)
 	var q resource.Quantity
 	if kind == "limits" {
-		q = limit(c, resourceName, allocatable)
+		q = limit(pod, c, resourceName, allocatable)
 	} else if r, ok := c.Resources.Requests[resourceName]; ok {
 		q = r
 	} else {
@@ -97,12 +97,15 @@ func Resource(ref *corev1.ResourceFieldSelector, c *corev1.Container, allocatabl
 	return strconv.FormatInt(int64(math.Ceil(float64(q.Value())/float64(divisor.Value()))), 10), nil
 }
 
-func limit(c *corev1.Container, name corev1.ResourceName, allocatable corev1.ResourceList) resource.Quantity {
+func limit(pod *corev1.Pod, c *corev1.Container, name corev1.ResourceName, allocatable corev1.ResourceList) resource.Quantity {
 	if q, ok := c.Resources.Limits[name]; ok && !q.IsZero() {
 		return q
 	}
 	switch name {
 	case corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage:
+		if r := pod.Spec.Resources; r != nil && !r.Limits.Name(name, resource.DecimalSI).IsZero() {
+			return r.Limits[name]
+		}
 		return allocatable[name]
 	}
 	return resource.Quantity{}

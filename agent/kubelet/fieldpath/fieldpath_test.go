@@ -56,11 +56,17 @@ func TestResource(t *testing.T) {
 		{none, "requests.memory", "0", "0"},
 	} {
 		ref := &corev1.ResourceFieldSelector{Resource: c.what, Divisor: resource.MustParse(c.divisor)}
-		if got, err := Resource(ref, c.of, list("4", "8Gi")); err != nil || got != c.want {
+		if got, err := Resource(ref, &corev1.Pod{}, c.of, list("4", "8Gi")); err != nil || got != c.want {
 			t.Errorf("%s by %s = %q, %v, want %q", c.what, c.divisor, got, err, c.want)
 		}
 	}
-	if got, err := Resource(&corev1.ResourceFieldSelector{Resource: "usage.cpu"}, set, nil); err == nil {
+	limited := &corev1.Pod{Spec: corev1.PodSpec{Resources: &corev1.ResourceRequirements{Limits: list("3", "1Gi")}}}
+	for c, want := range map[*corev1.Container]string{set: "2", none: "3"} {
+		if got, err := Resource(&corev1.ResourceFieldSelector{Resource: "limits.cpu"}, limited, c, list("4", "8Gi")); err != nil || got != want {
+			t.Errorf("limits.cpu in a pod with limits = %q, %v, want %q", got, err, want)
+		}
+	}
+	if got, err := Resource(&corev1.ResourceFieldSelector{Resource: "usage.cpu"}, limited, set, nil); err == nil {
 		t.Errorf("usage.cpu = %q, want an error", got)
 	}
 }

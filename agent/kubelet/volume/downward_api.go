@@ -19,7 +19,7 @@ func (m *Manager) field(pod *corev1.Pod, item *corev1.DownwardAPIVolumeFile, pod
 		if c == nil {
 			return "", fmt.Errorf("container %s not found", item.ResourceFieldRef.ContainerName)
 		}
-		return fieldpath.Resource(item.ResourceFieldRef, c, m.cfg.Node.Allocatable())
+		return fieldpath.Resource(item.ResourceFieldRef, pod, c, m.cfg.Node.Allocatable())
 	}
 	return "", fmt.Errorf("file %q has no source", item.Path)
 }
