@@ -1,6 +1,7 @@
 package image
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/record"
+	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	fakert "skiff/runtime/cri/fake"
 )
@@ -93,6 +95,30 @@ func TestMissingDigest(t *testing.T) {
 		found := false
 		for len(events.Events) > 0 {
 			found = strings.Contains(<-events.Events, "skiff images import --name "+name+" FILE") || found
+		}
+		if found != explained {
+			t.Errorf("%s: explained: %v", name, found)
+		}
+	}
+}
+
+// offline has images, but cannot pull any.
+type offline struct{ *fakert.Runtime }
+
+func (offline) PullImage(context.Context, *runtimeapi.PullImageRequest) (*runtimeapi.PullImageResponse, error) {
+	return nil, errors.New("no such host")
+}
+
+func TestPullPolicyIsExplained(t *testing.T) {
+	for name, explained := range map[string]bool{"app:1": true, "other:1": false} {
+		events := record.NewFakeRecorder(10)
+		m := New(offline{fakert.New(fakert.Options{Images: []string{"app:1"}})}, events, Config{})
+		if _, err := m.Ensure(t.Context(), Request{Pod: &corev1.Pod{}, Image: name, Policy: corev1.PullAlways}); !errors.Is(err, ErrImagePull) {
+			t.Errorf("%s: %v", name, err)
+		}
+		found := false
+		for len(events.Events) > 0 {
+			found = strings.Contains(<-events.Events, "IfNotPresent") || found
 		}
 		if found != explained {
 			t.Errorf("%s: explained: %v", name, found)

@@ -38,6 +38,7 @@ func (m *Manager) pull(ctx context.Context, r Request, spec *runtimeapi.ImageSpe
 		}
 		failure := m.failed(r, err)
 		m.explainMissingDigest(ctx, r)
+		m.explainPullPolicy(ctx, r, spec)
 		return nil, failure
 	}
 	m.backoff.Forget(key(r))
@@ -46,6 +47,19 @@ func (m *Manager) pull(ctx context.Context, r Request, spec *runtimeapi.ImageSpe
 	m.event(r, corev1.EventTypeNormal, "Pulled", fmt.Sprintf("Successfully pulled image %q in %v (%v including waiting). Image size: %v bytes.",
 		r.Image, now.Sub(began).Truncate(time.Millisecond), now.Sub(queued).Truncate(time.Millisecond), img.GetSize()))
 	return img, nil
+}
+
+// explainPullPolicy reports if only the pull policy keeps a container from using an image on the node. Without internet access,
+// this is what happens to imported images with the tag latest.
+func (m *Manager) explainPullPolicy(ctx context.Context, r Request, spec *runtimeapi.ImageSpec) {
+	if r.Policy != corev1.PullAlways {
+		return
+	}
+	present, err := m.images.ImageStatus(ctx, &runtimeapi.ImageStatusRequest{Image: spec})
+	if err == nil && present.GetImage() != nil && m.accessible(r, spec.Image, present.Image) {
+		m.event(r, corev1.EventTypeWarning, "PullPolicyAlways", fmt.Sprintf("The node has the image %s, but the pull policy Always needs its registry. "+
+			"To use the node's image, set imagePullPolicy to IfNotPresent", r.Image))
+	}
 }
 
 // failed records a failed pull and returns the error for the pod's status.

@@ -86,6 +86,9 @@ func (s *podProblems) list() (list []Problem) {
 		do := fmt.Sprintf("skiff kubectl describe pod -n %s %s", g.first.Namespace, g.first.Name)
 		if strings.HasPrefix(g.why, noImage) {
 			do += fmt.Sprintf("; if no registry has it, run on %s: skiff images import FILE", g.first.Spec.NodeName)
+			if pullsAlways(g.first) {
+				do += ", and set imagePullPolicy to IfNotPresent"
+			}
 		}
 		if g.why == crashing {
 			do = fmt.Sprintf("skiff kubectl logs -p -n %s %s", g.first.Namespace, g.first.Name)
@@ -96,6 +99,10 @@ func (s *podProblems) list() (list []Problem) {
 		list = append(list, Problem{fmt.Sprintf("pod %s/%s%s: %s", g.first.Namespace, g.first.Name, more, g.why), do})
 	}
 	return list
+}
+
+func pullsAlways(p *corev1.Pod) bool {
+	return slices.ContainsFunc(slices.Concat(p.Spec.InitContainers, p.Spec.Containers), func(c corev1.Container) bool { return c.ImagePullPolicy == corev1.PullAlways })
 }
 
 // shorten limits a text to about one line of a terminal. Errors begin with what failed, and end with
@@ -113,9 +120,11 @@ const (
 	noImage  = "cannot pull "
 )
 
-// pullProblem returns why an image cannot be pulled: the cause is at the end of a long chain of errors.
+// pullProblem returns why an image cannot be pulled: the cause is at the end of a long chain of errors,
+// before the advice.
 func pullProblem(image, message string) string {
-	parts := strings.Split(firstLine(message), ": ")
+	chain, _, _ := strings.Cut(firstLine(message), "; ")
+	parts := strings.Split(chain, ": ")
 	return noImage + image + ": " + shorten(strings.Join(parts[max(0, len(parts)-2):], ": "))
 }
 

@@ -270,7 +270,7 @@ func TestPodProblems(t *testing.T) {
 	}{
 		{"starts", waiting("a", "ContainerCreating", ""), ""},
 		{"config", waiting("a", "CreateContainerConfigError", `secret "x" not found`), `CreateContainerConfigError: secret "x" not found`},
-		{"no image", waiting("a", "ImagePullBackOff", `Back-off pulling image "x:1": ErrImagePull: rpc error: code = Unknown desc = failed: dial tcp: lookup x: no such host`), "cannot pull x:1: lookup x: no such host"},
+		{"no image", waiting("a", "ImagePullBackOff", `Back-off pulling image "x:1": ErrImagePull: rpc error: code = Unknown desc = failed: dial tcp: lookup x: no such host; on a site without internet, import the image`), "cannot pull x:1: lookup x: no such host"},
 		{"too large", condition(corev1.PodScheduled, corev1.PodReasonUnschedulable, "0/1 nodes are available", time.Second), "no node can run it: 0/1 nodes are available"},
 		{"gated", condition(corev1.PodScheduled, corev1.PodReasonSchedulingGated, "", time.Hour), ""},
 		{"not ready yet", condition(corev1.PodReady, "", "", time.Second), ""},
