@@ -45,7 +45,11 @@ func (cp *controlPlane) aggregation() *controllers.Aggregation {
 }
 
 // localAPIServices returns the APIServices for what the API server serves itself.
-func (cp *controlPlane) localAPIServices(context.Context) ([]*apiregistrationv1.APIService, error) {
+func (cp *controlPlane) localAPIServices(ctx context.Context) ([]*apiregistrationv1.APIService, error) {
+	// Without this, each start would delete the APIServices of custom resources, and create them again.
+	if err := cp.crds.Sync(ctx); err != nil {
+		return nil, err
+	}
 	var all []*apiregistrationv1.APIService
 	for _, gv := range cp.api.GroupVersions() {
 		if s := apiregistration.Local(gv); s != nil {

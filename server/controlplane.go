@@ -235,7 +235,7 @@ func (cp *controlPlane) makeAPI() error {
 		Admission:     cp.admissionChain(rights, cp.nodes),
 		Audit:         cp.audit,
 		Synced:        cp.informers.synced,
-		OpenAPI:       docs,
+		OpenAPI:       openapi.NewPublisher(openapi.Config{Builtin: docs, Definitions: cp.crds, Remotes: cp.aggregator.OpenAPI, Logger: slog.Default()}),
 		Aggregator:    cp.aggregator,
 		Checks:        cp.checks(),
 		Paths:         cp.paths(published, joining),

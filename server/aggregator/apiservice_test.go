@@ -7,15 +7,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"skiff/server/controllers/clusterauthenticationtrust"
 	"skiff/server/reconcile"
-	"skiff/server/registry/node"
 )
 
 // condition describes the condition Available of an APIService.
@@ -132,17 +129,30 @@ func TestLocalAPIServices(t *testing.T) {
 		c.expect(c.do("GET", apps, ""), wantApps...)
 		c.expect(c.do("PATCH", apps, `{"spec":{"service":{"namespace":"shop","name":"toys"}}}`, "Content-Type", "application/merge-patch+json"),
 			"422 ", "spec.service: Forbidden: may not be set for a built-in API version")
+	})
+}
 
-		custom := node.RuntimeClasses()
-		custom.Group = "example.com"
-		if err := c.api.Install(custom); err != nil {
-			c.Fatal(err)
-		}
-		synctest.Wait()
+// TestCustomResources checks that a served version of a definition has an APIService and OpenAPI
+// documents, and loses them again.
+func TestCustomResources(t *testing.T) {
+	run(t, func(c *cluster) {
+		const definitions, v3 = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", "/openapi/v3/apis/example.com/v1"
+		c.create(definitions, `{metadata: {name: toys.example.com}, spec: {group: example.com, scope: Namespaced, names: {plural: toys, kind: Toy}, versions: [
+  {name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, description: A toy.}}},
+  {name: v2, served: false, storage: false, schema: {openAPIV3Schema: {type: object}}}]}}`)
+		c.pass(time.Second)
 		c.expect(c.do("GET", toysAPI, ""), `automanaged":"true"`, `"groupPriorityMinimum":1000,"versionPriority":100`)
-		c.api.Uninstall(schema.GroupResource{Group: custom.Group, Resource: custom.Plural})
-		synctest.Wait()
+		c.expect(c.do("GET", apiServicesPath+"/v2.example.com", ""), "404 ")
+		c.expect(c.do("GET", v3, ""), "A toy.")
+		c.expect(c.do("GET", "/openapi/v2", ""), "A toy.")
+
+		c.write("PATCH", definitions+"/toys.example.com", `[{op: replace, path: /spec/versions/0/schema/openAPIV3Schema/description, value: A doll.}]`, "application/json-patch+json")
+		c.expect(c.do("GET", v3, ""), "A doll.")
+
+		c.delete(definitions + "/toys.example.com")
+		c.pass(time.Second)
 		c.expect(c.do("GET", toysAPI, ""), "404 ")
+		c.expect(c.do("GET", v3, ""), "404 ")
 	})
 }
 

@@ -32,6 +32,8 @@ type backend struct {
 	inFlight atomic.Int32
 	// resources is nil unless the last download of the discovery document has succeeded.
 	resources atomic.Pointer[[]apidiscoveryv2.APIResourceDiscovery]
+	// v2 and v3 are the OpenAPI documents.
+	v2, v3 published
 
 	mu     sync.Mutex
 	client *client
@@ -111,11 +113,15 @@ func (b *backend) run() {
 
 // refresh downloads the server's documents.
 func (b *backend) refresh() error {
-	resources, err := b.downloadResources()
+	var resources []apidiscoveryv2.APIResourceDiscovery
+	c, err := b.connect()
+	if err == nil {
+		resources, err = b.downloadResources(c)
+	}
 	if err != nil {
 		b.resources.Store(nil)
 		return err
 	}
 	b.resources.Store(&resources)
-	return nil
+	return b.refreshOpenAPI(c)
 }

@@ -30,6 +30,11 @@ const (
 	maxIdle     = 4
 	// maxHeader is the size limit of a response's headers.
 	maxHeader = 64 << 10
+	// maxDocument is the size limit of a server's documents, and maxValues that of the number of values
+	// in one: a few bytes of JSON can take hundreds in memory. Adapters for custom metrics list
+	// thousands of metrics as resources, with eight values each.
+	maxDocument = 4 << 20
+	maxValues   = 200_000
 	// aggregatorUser is the user of the aggregator's own requests, as in upstream.
 	aggregatorUser = "system:kube-aggregator"
 )
@@ -120,8 +125,8 @@ func (c *client) get(ctx context.Context, path, etag string) (*http.Response, er
 	return resp, nil
 }
 
-// download reads a document of at most limit bytes.
-func (c *client) download(ctx context.Context, path, etag string, limit int64) (document, error) {
+// download reads a document in JSON.
+func (c *client) download(ctx context.Context, path, etag string) (document, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	resp, err := c.get(ctx, path, etag)
@@ -129,9 +134,12 @@ func (c *client) download(ctx context.Context, path, etag string, limit int64) (
 		return document{}, err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(http.MaxBytesReader(nil, resp.Body, limit))
+	body, err := io.ReadAll(http.MaxBytesReader(nil, resp.Body, maxDocument))
 	if err != nil {
-		return document{}, fmt.Errorf("read %s, up to %d MiB: %w", path, limit>>20, err)
+		return document{}, fmt.Errorf("read %s, up to %d MiB: %w", path, maxDocument>>20, err)
+	}
+	if bytes.Count(body, []byte(","))+bytes.Count(body, []byte("["))+bytes.Count(body, []byte("{")) > maxValues {
+		return document{}, fmt.Errorf("%s has more than %d values", path, maxValues)
 	}
 	return document{body, resp.Header.Get("Etag")}, nil
 }

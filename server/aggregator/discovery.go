@@ -1,7 +1,6 @@
 package aggregator
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 
@@ -11,27 +10,12 @@ import (
 	"skiff/server/discovery"
 )
 
-const (
-	// maxDiscovery is the size limit of a discovery document, and maxValues that of the number of
-	// values in it: a few bytes of JSON can take hundreds in memory. Adapters for custom metrics list
-	// thousands of metrics as resources, with six values each.
-	maxDiscovery = 4 << 20
-	maxValues    = 150_000
-)
-
 // downloadResources reads the discovery document of the group version. Unlike aggregated discovery,
 // every server has it, and it cannot describe other groups.
-func (b *backend) downloadResources() ([]apidiscoveryv2.APIResourceDiscovery, error) {
-	c, err := b.connect()
+func (b *backend) downloadResources(c *client) ([]apidiscoveryv2.APIResourceDiscovery, error) {
+	doc, err := c.download(b.ctx, c.discoveryPath(), "")
 	if err != nil {
 		return nil, err
-	}
-	doc, err := c.download(b.ctx, c.discoveryPath(), "", maxDiscovery)
-	if err != nil {
-		return nil, err
-	}
-	if bytes.Count(doc.body, []byte(",")) > maxValues {
-		return nil, fmt.Errorf("the discovery document has more than %d values", maxValues)
 	}
 	var list metav1.APIResourceList
 	if err := json.Unmarshal(doc.body, &list); err != nil {

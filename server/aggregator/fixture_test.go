@@ -36,6 +36,8 @@ import (
 	"skiff/server/api"
 	"skiff/server/controllers/apiserviceavailability"
 	"skiff/server/controllers/apiserviceregistration"
+	"skiff/server/crd"
+	"skiff/server/openapi"
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/apiservices"
 	"skiff/server/registry/apiregistration"
@@ -50,6 +52,7 @@ type cluster struct {
 	*testing.T
 	api         *api.Server
 	aggregator  *aggregator.Aggregator
+	definitions *crd.Manager
 	client      kubernetes.Interface
 	metadata    metadata.Interface
 	informers   informers.Factory
@@ -80,6 +83,7 @@ func run(t *testing.T, test func(*cluster), more ...func(*cluster) reconcile.Con
 			apiserviceavailability.New(c.apiServices, c.informers, clock.RealClock{}, c.aggregator.Check),
 			apiserviceregistration.New(c.apiServices, apiserviceregistration.Config{Label: apiregistration.ManagedLabel, Wanted: c.local, Changed: c.api.ResourcesChanged()}),
 		}
+		list = append(list, c.definitions.Controllers(c.client.CoreV1().RESTClient())...)
 		for _, build := range more {
 			list = append(list, build(c))
 		}
@@ -89,6 +93,7 @@ func run(t *testing.T, test func(*cluster), more ...func(*cluster) reconcile.Con
 				t.Error(err)
 			}
 		})
+		running.Go(func() { c.definitions.Run(t.Context()) })
 		running.Go(func() { _ = c.api.Serve(t.Context(), c.listener, nil) })
 		t.Cleanup(func() {
 			c.remote.CloseIdleConnections()
@@ -113,10 +118,13 @@ func newCluster(t *testing.T) *cluster {
 		APIServices: c.apiServices.Informer, Services: c, Logger: c.log,
 		Certificate: func() (*tls.Certificate, error) { return c.frontProxy.Load(), nil },
 	}))
+	store := storetest.NewMemory(t)
+	c.definitions = crd.New(crd.Config{Store: store, API: func() crd.API { return c.api }, Logger: c.log})
 	c.api = must(api.New(api.Config{
-		Store:      storetest.NewMemory(t),
+		Store: store, Installer: c.definitions,
 		Resources:  builtin.Resources(builtin.Deps{Core: core.Deps{ServiceCIDRs: []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}}}),
 		Aggregator: c.aggregator, Authenticator: authenticator.RequestFunc(authenticate), Authorizer: authorizer.AuthorizerFunc(authorize),
+		OpenAPI:  openapi.NewPublisher(openapi.Config{Builtin: must(openapi.New()), Definitions: c.definitions, Remotes: c.aggregator.OpenAPI, Logger: c.log}),
 		MaxReads: 4, MaxWrites: 4, MaxMemory: 256 << 20, Logger: c.log,
 	}))
 	c.remote = &http.Client{

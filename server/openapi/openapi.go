@@ -1,8 +1,6 @@
 package openapi
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"embed"
 	"encoding/json"
@@ -70,11 +68,7 @@ func packed(name string) func() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		var out bytes.Buffer
-		zw, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed) // the level is valid
-		_, _ = zw.Write(b)                                 // writing to a buffer cannot fail
-		_ = zw.Close()
-		return out.Bytes(), nil
+		return compressBytes(b), nil
 	}
 }
 

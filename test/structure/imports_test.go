@@ -116,7 +116,7 @@ var rules = []rule{
 	{"server/api", []string{"server/admission", "server/audit", "server/discovery", "server/fieldmanager", "server/flowcontrol", "server/openapi", "server/registry", "server/typeconverter", "server/websocket", "store"},
 		"verbs work with any resource: they depend on the registry, not on its kinds"},
 	{"server/openapi", []string{"server/api", "server/registry", "server/openapi/..."}, "the OpenAPI documents describe the resources that the API serves"},
-	{"server/aggregator", []string{"server/api", "server/discovery", "server/registry/apiregistration"},
+	{"server/aggregator", []string{"server/api", "server/discovery", "server/openapi", "server/registry/apiregistration"},
 		"the aggregator is told about APIServices and how to reach services, and does not interpret what it forwards"},
 	{"server/crd", []string{"server/reconcile", "server/registry", "server/registry/table", "server/webhookclient", "store"},
 		"a definition becomes a row of the registry; definitions are read from the store, because an informer would keep their schemas"},
