@@ -24,6 +24,7 @@ import (
 	"skiff/server/controllers/kubernetesservice"
 	"skiff/server/controllers/localvolume"
 	"skiff/server/controllers/nodeipam"
+	"skiff/server/crd"
 	"skiff/server/reconcile"
 	"skiff/store"
 )
@@ -97,7 +98,9 @@ func (l leader) runTerm(term, server context.Context, begun func()) error {
 		startInformers(ctx)
 		return group.Wait()
 	}
-	list, err := l.newControllers(startInformers)
+	usage := l.crds.NewUsage(l.state.store)
+	defer usage.Close()
+	list, err := l.newControllers(startInformers, usage)
 	if err != nil {
 		return err
 	}
@@ -119,7 +122,7 @@ func (l leader) writeDefaults(ctx context.Context) error {
 	return l.state.token.Publish(ctx, clientset)
 }
 
-func (l leader) newControllers(startInformers func(context.Context)) ([]reconcile.Controller, error) {
+func (l leader) newControllers(startInformers func(context.Context), usage *crd.Usage) ([]reconcile.Controller, error) {
 	cfg, handler := l.cfg, l.handler()
 	manager := apiclient.AsProgram("kube-controller-manager", apiclient.InProcess(handler, as("system:kube-controller-manager", user.SystemPrivilegedGroup)))
 	clientset, err := kubernetes.NewForConfig(manager)
@@ -135,8 +138,8 @@ func (l leader) newControllers(startInformers func(context.Context)) ([]reconcil
 		localVolumes = l.nodes
 	}
 	list, err := controllers.All(controllers.Deps{
-		LocalVolumes: localVolumes,
-		Client:       clientset, Metadata: meta, Informers: l.informers, StartInformers: startInformers, Events: l.events, Clock: clock.RealClock{}, Logger: slog.Default(),
+		LocalVolumes: localVolumes, CustomResources: usage,
+		Client: clientset, Metadata: meta, Informers: l.informers, StartInformers: startInformers, Events: l.events, Clock: clock.RealClock{}, Logger: slog.Default(),
 		RootCA:           l.state.pki.Server.PEM,
 		SignToken:        l.issuer.IssueLegacy,
 		IsTokenPermanent: l.issuer.HasPermanentKey,

@@ -60,6 +60,7 @@ import (
 	"skiff/server/controllers/serviceaddresswarning"
 	"skiff/server/controllers/servicecidr"
 	"skiff/server/controllers/statefulset"
+	"skiff/server/controllers/storageversionmigrator"
 	"skiff/server/controllers/tainteviction"
 	"skiff/server/controllers/tokencleaner"
 	"skiff/server/controllers/ttlafterfinished"
@@ -87,6 +88,9 @@ type Deps struct {
 	SignToken func(*corev1.ServiceAccount, *corev1.Secret) (string, error)
 	// IsTokenPermanent reports whether such a token was signed with a key that never expires.
 	IsTokenPermanent func(token string) bool
+
+	// CustomResources tells the garbage collector which of them it need not watch. It may be nil.
+	CustomResources garbagecollector.Usage
 
 	// NodeIPAM configures the pod address ranges, ServiceCIDRs those of services.
 	NodeIPAM     nodeipam.Config
@@ -191,10 +195,12 @@ func All(d Deps) ([]reconcile.Controller, error) {
 			ServiceCIDRs: d.ServiceCIDRs, ClusterCIDRs: d.NodeIPAM.ClusterCIDRs, ReservedPorts: d.ReservedPorts,
 		}),
 
+		storageversionmigrator.New(d.Client, d.Metadata),
+
 		// Deletion.
 		namespace.New(d.Client, d.Metadata, d.Informers, d.Clock),
 		garbagecollector.New(garbagecollector.Config{
-			Discovery: d.Client.Discovery(), Metadata: d.Metadata, Shared: sharedInformers(d.Informers),
+			Discovery: d.Client.Discovery(), Metadata: d.Metadata, Shared: sharedInformers(d.Informers), Usage: d.CustomResources,
 			Events: ev("garbage-collector-controller"), Clock: d.Clock, Logger: d.Logger,
 		}),
 	}

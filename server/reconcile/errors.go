@@ -1,6 +1,10 @@
 package reconcile
 
-import apierrors "k8s.io/apimachinery/pkg/api/errors"
+import (
+	"errors"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+)
 
 // IgnoreNotFound returns nil if err is a NotFound error, and err otherwise.
 func IgnoreNotFound(err error) error {
@@ -17,4 +21,15 @@ func IgnoreGone(err error) error {
 		return nil
 	}
 	return IgnoreNotFound(err)
+}
+
+// IsUnserved reports whether a NotFound error is about the resource, not the object. The object may
+// then exist in another version.
+func IsUnserved(err error) bool {
+	var status apierrors.APIStatus
+	if !apierrors.IsNotFound(err) || !errors.As(err, &status) {
+		return false
+	}
+	details := status.Status().Details
+	return apierrors.IsUnexpectedServerError(err) || details != nil && details.Name == ""
 }

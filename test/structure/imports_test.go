@@ -120,6 +120,7 @@ var rules = []rule{
 		"the aggregator is told about APIServices and how to reach services, and does not interpret what it forwards"},
 	{"server/crd", []string{"server/reconcile", "server/registry", "server/registry/table", "server/webhookclient", "store"},
 		"a definition becomes a row of the registry; definitions are read from the store, because an informer would keep their schemas"},
+	{"server/crd/crdtest", append([]string{"server/api", "server/crd", "server/reconcile"}, access...), "it wires an API server for tests"},
 	{"server/discovery", []string{"server/registry"}, "discovery lists the resources in the registry"},
 	{"server/fieldmanager", []string{"server/typeconverter"}, "managed fields depend on the structure of a kind, not on its rules"},
 	{"server/typeconverter", nil, "the structure of a kind follows from its Go type or its schema"},

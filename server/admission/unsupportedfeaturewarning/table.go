@@ -38,7 +38,6 @@ var table = map[target]finder{
 	{"node.k8s.io", "runtimeclasses", ""}:                               runtimeClassWarnings,
 	{"certificates.k8s.io", "certificatesigningrequests", ""}:           signerWarnings,
 	{"certificates.k8s.io", "podcertificaterequests", ""}:               signerWarnings,
-	{"storagemigration.k8s.io", "storageversionmigrations", ""}:         always("storage version migrations are not run yet"),
 	{"admissionregistration.k8s.io", "validatingadmissionpolicies", ""}: always("admission policies are not enforced yet: use a webhook"),
 	{"admissionregistration.k8s.io", "mutatingadmissionpolicies", ""}:   always("admission policies are not enforced yet: use a webhook"),
 

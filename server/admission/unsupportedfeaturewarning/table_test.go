@@ -36,6 +36,7 @@ var supported = map[target]string{
 	{"rbac.authorization.k8s.io", "rolebindings", ""}:                       "",
 	{"rbac.authorization.k8s.io", "roles", ""}:                              "",
 	{"scheduling.k8s.io", "priorityclasses", ""}:                            "",
+	{"storagemigration.k8s.io", "storageversionmigrations", ""}:             "",
 	{"apiextensions.k8s.io", "customresourcedefinitions", ""}:               "",
 	{"coordination.k8s.io", "leases", ""}:                                   "",
 	{"discovery.k8s.io", "endpointslices", ""}:                              "",

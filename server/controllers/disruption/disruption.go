@@ -39,7 +39,7 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 	r := &reconciler{
 		client: client, events: events, clock: clk, pods: pod.Lister(), budgets: pdb.Lister(), index: pdb.Informer().GetIndexer(),
 		finder: scaleFinder{
-			rs: f.ReplicaSets().Lister(), rc: f.ReplicationControllers().Lister(),
+			client: client, rs: f.ReplicaSets().Lister(), rc: f.ReplicationControllers().Lister(),
 			sts: f.StatefulSets().Lister(), dep: f.Deployments().Lister(),
 		},
 	}

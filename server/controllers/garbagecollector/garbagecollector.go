@@ -9,7 +9,8 @@
 //
 // The graph is fed by the process's shared informers where they exist. For every other deletable
 // resource that discovery finds, a monitor runs a metadata reflector without a cache. It costs a
-// watch and its goroutines, about 30 KiB, and nothing per object.
+// watch and its goroutines, about 30 KiB, and nothing per object. A custom resource only gets a
+// monitor with its first object.
 //
 // Since the graph does not know all objects, the collector reads an owner that is not in a shared
 // cache, and the dependent itself, from the API server before it deletes anything. Discovery is
@@ -39,14 +40,37 @@ type Config struct {
 	Metadata  metadata.Interface
 	// Shared contains the process's shared informers by resource.
 	Shared map[schema.GroupVersionResource]cache.SharedIndexInformer
+	// Usage may be nil. Then all custom resources are monitored.
+	Usage  Usage
 	Events record.EventRecorder
 	Clock  clock.PassiveClock
 	Logger *slog.Logger
 }
 
+// Usage knows which custom resources have no objects.
+type Usage interface {
+	// Poll returns how often a resource has got its first object, and a channel that is closed when
+	// that may have changed for the resources that are served by now.
+	Poll(ctx context.Context) (firsts int64, wake <-chan struct{})
+	// Unused reports whether a resource had no objects up to the last Poll.
+	Unused(schema.GroupResource) bool
+}
+
+// allUsed is the Usage if there is none.
+type allUsed struct{}
+
+func (allUsed) Poll(context.Context) (int64, <-chan struct{}) { return 0, nil }
+func (allUsed) Unused(schema.GroupResource) bool              { return false }
+
 // New returns the garbage collector. Its keys are object UIDs.
 func New(cfg Config) reconcile.Controller {
-	c := &collector{Config: cfg, graph: newGraph(), monitors: map[schema.GroupVersionResource]*monitor{}, rediscover: make(chan struct{}, 1)}
+	if cfg.Usage == nil {
+		cfg.Usage = allUsed{}
+	}
+	c := &collector{
+		Config: cfg, graph: newGraph(), monitors: map[schema.GroupVersionResource]*monitor{},
+		rediscover: make(chan struct{}, 1), used: make(chan struct{}, 1),
+	}
 	out := reconcile.Controller{Name: "garbage-collector", Reconciler: c, Workers: 10, Start: c.run}
 	for gvr, inf := range cfg.Shared {
 		out.Sources = append(out.Sources, reconcile.Source{Informer: inf, Keys: func(old, new any, enqueue func(string)) {
@@ -69,7 +93,17 @@ type collector struct {
 	resources  map[schema.GroupVersionResource]resource
 	monitors   map[schema.GroupVersionResource]*monitor
 	discovered time.Time
-	rediscover chan struct{}
+	// firsts is the result of Usage.Poll that the monitors are based on.
+	firsts int64
+	// rediscover receives a value if resources have changed, used if firsts is out of date.
+	rediscover, used chan struct{}
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // resource is a resource found by discovery.
@@ -103,15 +137,27 @@ func (c *collector) run(ctx context.Context, enqueue reconcile.Enqueue) error {
 	defer wg.Wait()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	soon, seen := true, int64(0)
 	for {
+		firsts, wake := c.Usage.Poll(ctx)
+		if firsts != seen {
+			soon, seen = true, firsts
+			timer.Reset(0)
+		}
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-wake:
+		case <-c.used:
 		case <-c.rediscover:
-			// The API serves changed definitions after a short delay.
-			timer.Reset(time.Second)
+			// Definitions come in large numbers. They must not postpone the discovery forever.
+			if !soon {
+				soon = true
+				timer.Reset(time.Second)
+			}
 		case <-timer.C:
-			if err := c.discover(ctx, &wg, enqueue); err != nil {
+			soon = false
+			if err := c.discover(ctx, &wg, enqueue, firsts); err != nil {
 				c.Logger.Debug("some API groups could not be discovered, will retry", "err", err)
 				timer.Reset(30 * time.Second)
 			}

@@ -62,7 +62,7 @@ func (g *graph) put(gvr schema.GroupVersionResource, o metav1.Object, enqueue fu
 	}
 	if old != nil && slices.EqualFunc(old.owners, refs, sameRef) {
 		n.owners = old.owners
-		if old.deleting == n.deleting && old.foreground == n.foreground && old.orphan == n.orphan {
+		if old.gvr == gvr && old.deleting == n.deleting && old.foreground == n.foreground && old.orphan == n.orphan {
 			return
 		}
 	} else {
@@ -229,6 +229,18 @@ func (g *graph) replaced(gvr schema.GroupVersionResource, isKind func(metav1.Own
 	g.mu.Unlock()
 	for _, uid := range gone {
 		g.remove(uid, enqueue)
+	}
+}
+
+// forget removes the objects of a resource that is no longer monitored. That does not mean that they
+// were deleted: they may be served in another version.
+func (g *graph) forget(gvr schema.GroupVersionResource, enqueue func(string)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, n := range g.nodes {
+		if n.gvr == gvr {
+			g.unlink(n, enqueue)
+		}
 	}
 }
 

@@ -3,17 +3,23 @@ package garbagecollector
 import (
 	"context"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/utils/clock"
 
 	"skiff/server/reconcile"
 )
@@ -65,6 +71,9 @@ func (m *monitor) Replace(objs []any, _ string) error {
 		gv, err := schema.ParseGroupVersion(r.APIVersion)
 		return err == nil && gv.Group == m.res.gvr.Group && r.Kind == m.res.kind.Kind
 	}, have, m.enqueue)
+	if len(objs) > 0 { // they may have changed since the last discovery
+		m.rediscover()
+	}
 	m.synced.Store(true)
 	return nil
 }
@@ -75,12 +84,8 @@ func (m *monitor) Resync() error { return nil }
 // rediscover triggers discovery if this monitor's resource defines other resources.
 func (m *monitor) rediscover() {
 	gr := m.res.gvr.GroupResource().String()
-	if !m.synced.Load() || gr != "customresourcedefinitions.apiextensions.k8s.io" && gr != "apiservices.apiregistration.k8s.io" {
-		return
-	}
-	select {
-	case m.c.rediscover <- struct{}{}:
-	default:
+	if gr == "customresourcedefinitions.apiextensions.k8s.io" || gr == "apiservices.apiregistration.k8s.io" {
+		signal(m.c.rediscover)
 	}
 }
 
@@ -93,7 +98,16 @@ func (m *monitor) run(ctx context.Context) {
 		},
 	}
 	r := cache.NewReflectorWithOptions(lw, &metav1.PartialObjectMetadata{}, m, cache.ReflectorOptions{Name: "garbage-collector " + m.res.gvr.String()})
-	r.RunWithContext(ctx)
+	// This is the reflector's own loop, except that it is no error if a resource goes away.
+	backoff := wait.Backoff{Duration: 800 * time.Millisecond, Factor: 2, Jitter: 1, Cap: 30 * time.Second, Steps: math.MaxInt32}
+	_ = backoff.DelayWithReset(clock.RealClock{}, 2*time.Minute).Until(ctx, true, true, func(ctx context.Context) (bool, error) {
+		if err := r.ListAndWatchWithContext(ctx); apierrors.IsNotFound(err) {
+			signal(m.c.rediscover)
+		} else if err != nil && ctx.Err() == nil {
+			cache.DefaultWatchErrorHandler(ctx, r, err)
+		}
+		return false, nil
+	})
 }
 
 // ignoredResources are not collected, because they have many objects, which expire anyway.
@@ -102,8 +116,8 @@ var ignoredResources = map[schema.GroupResource]bool{
 }
 
 // discover starts a monitor for each resource that needs one, and stops the monitors of resources
-// that are no longer served.
-func (c *collector) discover(ctx context.Context, wg *sync.WaitGroup, enqueue reconcile.Enqueue) error {
+// that are no longer served. firsts is the last result of Usage.Poll.
+func (c *collector) discover(ctx context.Context, wg *sync.WaitGroup, enqueue reconcile.Enqueue, firsts int64) error {
 	_, lists, err := c.Discovery.ServerGroupsAndResources()
 	if len(lists) == 0 {
 		return err
@@ -133,17 +147,25 @@ func (c *collector) discover(ctx context.Context, wg *sync.WaitGroup, enqueue re
 			}
 		}
 	}
-	news := len(kinds) != len(c.kinds)
-	c.kinds, c.resources, c.discovered = kinds, resources, c.Clock.Now()
+	news := !maps.Equal(kinds, c.kinds)
+	c.kinds, c.resources, c.discovered, c.firsts = kinds, resources, c.Clock.Now(), firsts
+	c.updateMonitors(ctx, wg, enqueue)
+	if news { // owners of previously unknown kinds may now be found
+		c.graph.each(func(key string) { enqueue(key, 0) })
+	}
+	return err
+}
+
+// updateMonitors makes the monitors match the resources. The caller holds c.mu.
+func (c *collector) updateMonitors(ctx context.Context, wg *sync.WaitGroup, enqueue reconcile.Enqueue) {
 	for gvr, m := range c.monitors {
-		if _, ok := resources[gvr]; !ok {
+		if _, ok := c.resources[gvr]; !ok {
 			m.cancel()
 			delete(c.monitors, gvr)
-			c.graph.replaced(gvr, func(metav1.OwnerReference) bool { return false }, nil, m.enqueue)
 		}
 	}
-	for gvr, r := range resources {
-		if c.Shared[gvr] != nil || c.monitors[gvr] != nil {
+	for gvr, r := range c.resources {
+		if c.Shared[gvr] != nil || c.monitors[gvr] != nil || c.Usage.Unused(gvr.GroupResource()) {
 			continue
 		}
 		mctx, cancel := context.WithCancel(ctx)
@@ -152,12 +174,11 @@ func (c *collector) discover(ctx context.Context, wg *sync.WaitGroup, enqueue re
 		wg.Go(func() {
 			defer cancel()
 			m.run(mctx)
+			if ctx.Err() == nil {
+				c.graph.forget(gvr, m.enqueue)
+			}
 		})
 	}
-	if news { // owners of previously unknown kinds may now be found
-		c.graph.each(func(key string) { enqueue(key, 0) })
-	}
-	return err
 }
 
 func each(lists []*metav1.APIResourceList, f func(resource, metav1.Verbs)) {

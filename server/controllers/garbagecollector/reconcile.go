@@ -29,7 +29,7 @@ func (c *collector) Reconcile(ctx context.Context, key string) (reconcile.Result
 	if n == nil {
 		return reconcile.Result{}, nil
 	}
-	if (n.orphan || n.foreground) && !c.hasSynced() {
+	if (n.orphan || n.foreground) && !c.hasSynced(ctx) {
 		return reconcile.Result{RequeueAfter: 100 * time.Millisecond}, nil
 	}
 	var err error
@@ -53,10 +53,15 @@ func (c *collector) Reconcile(ctx context.Context, key string) (reconcile.Result
 	return reconcile.Result{}, err
 }
 
-func (c *collector) hasSynced() bool {
+func (c *collector) hasSynced(ctx context.Context) bool {
+	firsts, _ := c.Usage.Poll(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.resources == nil {
+		return false
+	}
+	if firsts > c.firsts { // a dependent may be the first object of its resource
+		signal(c.used)
 		return false
 	}
 	if c.Clock.Since(c.discovered) > syncTimeout {
@@ -92,7 +97,9 @@ func (c *collector) getLive(ctx context.Context, n *node) (*metav1.PartialObject
 func (c *collector) orphanDependents(ctx context.Context, n *node) error {
 	var errs []error
 	for _, d := range c.graph.dependentsOf(n) {
-		if err := c.dropOwners(ctx, d, map[types.UID]bool{n.uid: true}); err != nil && !apierrors.IsNotFound(err) {
+		if err := c.dropOwners(ctx, d, map[types.UID]bool{n.uid: true}); reconcile.IsUnserved(err) {
+			errs = append(errs, fmt.Errorf("orphaning %s failed: its version is no longer served", d))
+		} else if err != nil && !apierrors.IsNotFound(err) {
 			errs = append(errs, fmt.Errorf("orphaning %s failed: %w", d, err))
 		}
 	}
@@ -254,10 +261,12 @@ func (c *collector) owner(ctx context.Context, n *node, r metav1.OwnerReference)
 		client = c.Metadata.Resource(res.gvr).Namespace(n.namespace)
 	}
 	o, err := client.Get(ctx, r.Name, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) || err == nil && o.UID != r.UID {
+	switch {
+	case reconcile.IsUnserved(err):
+		return nil, &unknownKindError{r}
+	case apierrors.IsNotFound(err) || err == nil && o.UID != r.UID:
 		return nil, nil
-	}
-	if err != nil {
+	case err != nil:
 		return nil, err
 	}
 	return o, nil

@@ -208,7 +208,7 @@ func (r *reconciler) countRemaining(ns *corev1.Namespace, gvr schema.GroupVersio
 			rep.finalizers[f]++
 			held = true
 		}
-		if s := o.DeletionGracePeriodSeconds; s != nil && o.DeletionTimestamp != nil {
+		if s := o.DeletionGracePeriodSeconds; s != nil && *s > 0 && o.DeletionTimestamp != nil {
 			grace = max(grace, o.DeletionTimestamp.Sub(r.clock.Now()), time.Second)
 		}
 	}

@@ -37,6 +37,7 @@ func NewConfig(client kubernetes.Interface) Config {
 // resourceLister is the part of discovery that apiScales needs.
 type resourceLister interface {
 	ServerResourcesForGroupVersion(groupVersion string) (*metav1.APIResourceList, error)
+	ServerGroups() (*metav1.APIGroupList, error)
 }
 
 // apiScales uses the subresource scale of any resource that has it.
@@ -53,19 +54,42 @@ var builtin = map[schema.GroupKind]schema.GroupVersionResource{
 	{Kind: "ReplicationController"}:      {Version: "v1", Resource: "replicationcontrollers"},
 }
 
-// resourceOf returns the resource of a kind.
+// resourceOf returns the resource of a kind. If its version is not served, as after the upgrade of a
+// custom resource, another one will do.
 func (s *apiScales) resourceOf(kind schema.GroupVersionKind) (schema.GroupVersionResource, error) {
 	if gvr, ok := builtin[kind.GroupKind()]; ok {
 		return gvr, nil
 	}
-	list, err := s.discovery.ServerResourcesForGroupVersion(kind.GroupVersion().String())
-	if err == nil {
-		i := slices.IndexFunc(list.APIResources, func(r metav1.APIResource) bool { return r.Kind == kind.Kind && !strings.Contains(r.Name, "/") })
-		if i >= 0 {
-			return kind.GroupVersion().WithResource(list.APIResources[i].Name), nil
+	if gvr, ok := s.lookUp(kind); ok {
+		return gvr, nil
+	}
+	for _, version := range s.versionsOf(kind.Group) {
+		if gvr, ok := s.lookUp(kind.GroupKind().WithVersion(version.Version)); ok {
+			return gvr, nil
 		}
 	}
 	return schema.GroupVersionResource{}, fmt.Errorf("no matches for kind %q in group %q", kind.Kind, kind.Group)
+}
+
+// versionsOf returns the served versions of a group, as far as they can be discovered.
+func (s *apiScales) versionsOf(group string) []metav1.GroupVersionForDiscovery {
+	if list, err := s.discovery.ServerGroups(); err == nil {
+		if i := slices.IndexFunc(list.Groups, func(g metav1.APIGroup) bool { return g.Name == group }); i >= 0 {
+			return list.Groups[i].Versions
+		}
+	}
+	return nil
+}
+
+// lookUp returns the resource of a kind in exactly its version.
+func (s *apiScales) lookUp(kind schema.GroupVersionKind) (schema.GroupVersionResource, bool) {
+	if list, err := s.discovery.ServerResourcesForGroupVersion(kind.GroupVersion().String()); err == nil {
+		i := slices.IndexFunc(list.APIResources, func(r metav1.APIResource) bool { return r.Kind == kind.Kind && !strings.Contains(r.Name, "/") })
+		if i >= 0 {
+			return kind.GroupVersion().WithResource(list.APIResources[i].Name), true
+		}
+	}
+	return schema.GroupVersionResource{}, false
 }
 
 // Get implements Scales.

@@ -6,8 +6,10 @@ import (
 	"context"
 
 	svmv1 "k8s.io/api/storagemigration/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	metav1validation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
+	"k8s.io/apimachinery/pkg/util/resourceversion"
 	utilvalidation "k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -45,8 +47,8 @@ func StorageVersionMigrations() *registry.Resource {
 				m.Spec = old.Spec
 				metav1.ResetObjectMetaForStatus(&m.ObjectMeta, &old.ObjectMeta)
 			}),
-			ValidateUpdate: registry.ValidateUpdate(func(_ context.Context, m, _ *migration) field.ErrorList {
-				return metav1validation.ValidateConditions(m.Status.Conditions, field.NewPath("status", "conditions"))
+			ValidateUpdate: registry.ValidateUpdate(func(_ context.Context, m, old *migration) field.ErrorList {
+				return validateStatus(&m.Status, &old.Status)
 			}),
 		}}},
 	}
@@ -63,6 +65,31 @@ func validate(m *svmv1.StorageVersionMigration) field.ErrorList {
 	}
 	if group != "" {
 		errs = append(errs, check.Messages(group, utilvalidation.IsDNS1123Subdomain(group), fld.Child("group"))...)
+	}
+	return errs
+}
+
+func validateStatus(s, old *svmv1.StorageVersionMigrationStatus) field.ErrorList {
+	version, conditions := field.NewPath("status", "resourceVersion"), field.NewPath("status", "conditions")
+	var errs field.ErrorList
+	if _, err := resourceversion.CompareResourceVersion(s.ResourceVersion, s.ResourceVersion); s.ResourceVersion != "" && err != nil {
+		errs = append(errs, field.Invalid(version, s.ResourceVersion, err.Error()))
+	}
+	errs = append(errs, metav1validation.ValidateConditions(s.Conditions, conditions)...)
+	if old.ResourceVersion != "" {
+		errs = append(errs, check.Immutable(s.ResourceVersion, old.ResourceVersion, version)...)
+	}
+	is := func(s *svmv1.StorageVersionMigrationStatus, c svmv1.MigrationConditionType) bool {
+		return meta.IsStatusConditionTrue(s.Conditions, string(c))
+	}
+	if is(s, svmv1.MigrationSucceeded) && is(s, svmv1.MigrationFailed) {
+		errs = append(errs, field.Invalid(conditions, s.Conditions, "Both success and failed conditions cannot be true at the same time"))
+	}
+	if is(old, svmv1.MigrationSucceeded) && !is(s, svmv1.MigrationSucceeded) {
+		errs = append(errs, field.Invalid(conditions, s.Conditions, "Success condition cannot be set to false once it is true"))
+	}
+	if is(old, svmv1.MigrationFailed) && !is(s, svmv1.MigrationFailed) {
+		errs = append(errs, field.Invalid(conditions, s.Conditions, "Failed condition cannot be set to false once it is true"))
 	}
 	return errs
 }
