@@ -92,7 +92,7 @@ func (p *syncState) resolve(files []file) directory {
 		for _, d := range files[i].documents {
 			it, err := p.kinds.resolve(name, d)
 			if err != nil {
-				p.problem(problem{file: name, text: fmt.Sprintf("document %d, %s %s: %v", d.number, d.gvk.Kind, d.name, err), retry: true})
+				p.problem(problem{file: name, text: fmt.Sprintf("document %d, %s %s: %v", d.number, d.gvk.Kind, d.name, err), retry: true, unserved: errors.Is(err, errUnserved)})
 				continue
 			}
 			f.read[name] = append(f.read[name], it)
@@ -209,6 +209,19 @@ func (p *syncState) apply(ctx context.Context, it *item) {
 		p.count(it.file).created++
 	case done == changed:
 		p.count(it.file).changed++
+	}
+	if err == nil && (done == created || done == changed) && it.identity.GroupKind == definitionKind {
+		p.excuseUnserved()
+	}
+}
+
+// excuseUnserved postpones the warnings about unserved kinds to the next attempt, because they may
+// have just been defined.
+func (p *syncState) excuseUnserved() {
+	for i, x := range p.problems {
+		if x.unserved {
+			p.problems[i] = problem{file: x.file, text: "waits for custom resource definitions", transient: true, retry: true}
+		}
 	}
 }
 

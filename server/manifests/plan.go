@@ -39,8 +39,10 @@ func parseIdentity(s string) (identity, bool) {
 // applyFirst contains kinds that other objects depend on. They are applied first and deleted last.
 var applyFirst = []schema.GroupKind{
 	{Kind: "Namespace"},
-	{Group: "apiextensions.k8s.io", Kind: "CustomResourceDefinition"},
+	definitionKind,
 }
+
+var definitionKind = schema.GroupKind{Group: "apiextensions.k8s.io", Kind: "CustomResourceDefinition"}
 
 // item is a document with its resource.
 type item struct {

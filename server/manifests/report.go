@@ -21,6 +21,8 @@ type problem struct {
 	transient bool
 	// retry means that the problem may resolve itself without a change of the file.
 	retry bool
+	// unserved means that the kind of a document is not served.
+	unserved bool
 }
 
 // maxProblems is the maximum number of reported problems per file.

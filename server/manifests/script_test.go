@@ -31,6 +31,7 @@ import (
 	"skiff/server/admission"
 	"skiff/server/admission/lifecycle"
 	"skiff/server/api"
+	"skiff/server/crd/crdtest"
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/controllertest"
 	"skiff/server/reconcile/events"
@@ -105,17 +106,13 @@ func newScript(t *testing.T, ar *txtar.Archive) *script {
 		&user.DefaultInfo{Name: "test", Groups: []string{"system:masters"}})
 	s.client, s.dynamic = kubernetes.NewForConfigOrDie(cfg), dynamic.NewForConfigOrDie(cfg)
 	namespaces := informers.New(s.client, informers.Options{}).Namespaces().Lister() // never started, so that admission asks the API server
-	var err error
-	s.api, err = api.New(api.Config{
+	s.api, _ = crdtest.NewServer(t, api.Config{
 		Store:     s.store,
 		Resources: builtin.Resources(builtin.Deps{Core: core.Deps{}}),
 		Admission: admission.Chain{lifecycle.New(namespaces, func(ctx context.Context, name string) (*corev1.Namespace, error) {
 			return s.client.CoreV1().Namespaces().Get(ctx, name, metav1.GetOptions{})
 		}, clock.RealClock{})},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, ns := range []string{"default", "kube-system"} {
 		if _, err := s.client.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
