@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -134,6 +135,8 @@ func BenchmarkList(b *testing.B) {
 	f, c := benchFixture(b)
 	fillPods(b, c, 5000)
 	for _, l := range []struct{ name, query, accept string }{
+		{"protobuf+gzip", "", "application/vnd.kubernetes.protobuf"},
+		{"json+gzip", "", "application/json"},
 		{"protobuf", "", "application/vnd.kubernetes.protobuf"},
 		{"json", "", "application/json"},
 		{"table", "", "application/json;as=Table;v=v1;g=meta.k8s.io"},
@@ -142,11 +145,14 @@ func BenchmarkList(b *testing.B) {
 		{"field", "?fieldSelector=spec.nodeName%3Dnode-7", "application/vnd.kubernetes.protobuf"},
 	} {
 		b.Run(l.name, func(b *testing.B) {
+			_, encoding, _ := strings.Cut(l.name, "+")
 			b.ReportAllocs()
+			before := processorTime(b)
+			defer func() { b.ReportMetric(float64(processorTime(b)-before)/float64(b.N), "cpu-ns/op") }()
 			for b.Loop() {
 				req, _ := http.NewRequest(http.MethodGet, f.http.URL+"/api/v1/pods"+l.query, nil)
 				req.Header.Set("Accept", l.accept)
-				req.Header.Set("Accept-Encoding", "identity")
+				req.Header.Set("Accept-Encoding", cmp.Or(encoding, "identity"))
 				resp, err := http.DefaultClient.Do(req)
 				if err != nil {
 					b.Fatal(err)

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	fastgzip "github.com/klauspost/compress/gzip"
 )
 
 const (
@@ -20,8 +22,9 @@ const (
 
 var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 4<<10); return &b }}
 
+// gzips are not the standard library's, which would take most of the time of a large list.
 var gzips = sync.Pool{New: func() any {
-	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	w, _ := fastgzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
 	return w
 }}
 
@@ -36,7 +39,7 @@ type responseBody struct {
 	length  int64 // Content-Length, -1 if unknown
 	buf     *[]byte
 	started bool
-	gz      *gzip.Writer
+	gz      *fastgzip.Writer
 	err     error
 }
 
@@ -120,7 +123,7 @@ func (r *responseBody) start(n int) {
 	if (n > gzipFrom || r.length > gzipFrom) && acceptsGzip(r.c.r) {
 		h.Set("Content-Encoding", "gzip")
 		h.Add("Vary", "Accept-Encoding")
-		r.gz = gzips.Get().(*gzip.Writer)
+		r.gz = gzips.Get().(*fastgzip.Writer)
 		r.gz.Reset(unseatedWriter{r})
 	} else if r.length >= 0 {
 		h.Set("Content-Length", strconv.FormatInt(r.length, 10))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"sync"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -11,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"skiff/server/registry"
+	"skiff/server/transcode"
 )
 
 // stored is an object to be sent: in its stored encoding, decoded, or both.
@@ -63,7 +65,7 @@ func (e *endpoint) appendObject(dst []byte, o output, s stored) ([]byte, error) 
 	case o.media == mediaProtobuf && e.raw && s.value != nil:
 		return appendStored(dst, e.apiVersion, e.res.Kind, s.value, s.revision), nil
 	case o.media == mediaJSON && !o.pretty:
-		if js, ok := e.store.AppendJSON(dst, s.value, s.revision); ok {
+		if js, ok := e.appendStoredJSON(dst, s, true); ok {
 			return append(js, '\n'), nil
 		}
 	}
@@ -72,6 +74,35 @@ func (e *endpoint) appendObject(dst []byte, o output, s stored) ([]byte, error) 
 		return nil, err
 	}
 	return appendAny(dst, o, obj)
+}
+
+// appendStoredJSON appends an object's JSON, if that is possible without decoding it. typed is as
+// for versioned.
+func (e *endpoint) appendStoredJSON(dst []byte, s stored, typed bool) ([]byte, bool) {
+	if !e.raw || e.version.FromHub != nil || s.value == nil || s.obj != nil {
+		return e.store.AppendJSON(dst, s.value, s.revision)
+	}
+	message := e.message.Load()
+	if message == nil {
+		message = transcode.For(e.version.New())
+		e.message.Store(message)
+	}
+	var typ metav1.TypeMeta
+	if typed {
+		typ.APIVersion, typ.Kind = e.apiVersion, e.res.Kind
+	}
+	return message.AppendJSON(dst, s.value, s.revision, typ)
+}
+
+// partialMessage reads the metadata of any kind: that is always the first field.
+var partialMessage = sync.OnceValue(func() *transcode.Message { return transcode.For(&metav1.PartialObjectMetadata{}) })
+
+// appendPartialJSON is like appendStoredJSON for an object's metadata.
+func (e *endpoint) appendPartialJSON(dst []byte, o output, s stored) ([]byte, bool) {
+	if !e.store.Protobuf() || s.value == nil {
+		return dst, false
+	}
+	return partialMessage().AppendJSON(dst, s.value, s.revision, o.metaType("PartialObjectMetadata"))
 }
 
 func (e *endpoint) metadata(s stored) (*metav1.ObjectMeta, error) {

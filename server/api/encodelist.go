@@ -166,8 +166,11 @@ func (c *call) appendJSONItem(buf []byte, o output, s stored) ([]byte, error) {
 	var v any
 	var err error
 	if o.shape == partialList {
+		if js, ok := c.endpoint.appendPartialJSON(buf, o, s); ok {
+			return js, nil
+		}
 		v, err = c.endpoint.partial(o, s)
-	} else if js, ok := c.endpoint.store.AppendJSON(buf, s.value, s.revision); ok {
+	} else if js, ok := c.endpoint.appendStoredJSON(buf, s, false); ok {
 		return js, nil
 	} else {
 		v, err = c.endpoint.versioned(s, false)

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,6 +15,7 @@ import (
 
 	"skiff/server/admission"
 	"skiff/server/registry"
+	"skiff/server/transcode"
 	"skiff/server/typeconverter"
 )
 
@@ -28,8 +30,10 @@ type endpoint struct {
 	// apiVersion is the group and version of the endpoint's objects.
 	apiVersion string
 	// raw is set if the stored values are protobuf of this version.
-	raw    bool
-	listed listSizes
+	raw bool
+	// message converts them to JSON. It is set at first use.
+	message atomic.Pointer[transcode.Message]
+	listed  listSizes
 }
 
 // routes is an immutable table of the served resources.

@@ -102,11 +102,7 @@ func (c *call) respondTable(code int, o output, list registry.List, items []stor
 		if i > 0 {
 			buf = append(buf, ',')
 		}
-		row, err := c.endpoint.row(o, opts, it)
-		if err != nil {
-			return err
-		}
-		if buf, err = appendRow(buf, row); err != nil {
+		if buf, err = c.endpoint.appendRow(buf, o, opts, it); err != nil {
 			return err
 		}
 		if !whole {
@@ -121,13 +117,21 @@ func (c *call) respondTable(code int, o output, list registry.List, items []stor
 
 // appendRow appends a row without conditions. It encodes the row's object directly, because a
 // RawExtension would encode and then copy it.
-func appendRow(dst []byte, row metav1.TableRow) ([]byte, error) {
-	dst, err := appendJSON(append(dst, `{"cells":`...), row.Cells, false)
+func (e *endpoint) appendRow(dst []byte, o output, opts tableOptions, s stored) ([]byte, error) {
+	row, err := e.row(o, opts, s)
 	if err != nil {
 		return nil, err
 	}
-	dst, err = appendJSON(append(dst[:len(dst)-1], `,"object":`...), row.Object.Object, false)
-	if err != nil {
+	if dst, err = appendJSON(append(dst, `{"cells":`...), row.Cells, false); err != nil {
+		return nil, err
+	}
+	dst = append(dst[:len(dst)-1], `,"object":`...)
+	if opts.include == metav1.IncludeMetadata {
+		if js, ok := e.appendPartialJSON(dst, o, s); ok {
+			return append(js, '}'), nil
+		}
+	}
+	if dst, err = appendJSON(dst, row.Object.Object, false); err != nil {
 		return nil, err
 	}
 	return append(dst[:len(dst)-1], '}'), nil

@@ -32,7 +32,7 @@ func (s *stream) frame(e *registry.WatchEvent) ([]byte, error) {
 			return rawFrame(s.ep, e.Type, in), nil
 		}
 		if s.o.media == mediaJSON && s.o.shape == whole {
-			if js, ok := s.ep.store.AppendJSON(nil, in.value, in.revision); ok {
+			if js, ok := s.ep.appendStoredJSON(make([]byte, 0, 3*len(in.value)/2), in, true); ok {
 				return appendFrame(nil, mediaJSON, e.Type, js), nil
 			}
 		}

@@ -113,7 +113,7 @@ var rules = []rule{
 
 	{"server", append([]string{"server/...", "store/...", "scheduler", "agent/...", "proxy/...", "internal/tunnelproto"}, access...),
 		"only this package wires the components of a server; the box's node runs in the same process, and a server joins with a token like an agent"},
-	{"server/api", []string{"server/admission", "server/audit", "server/discovery", "server/fieldmanager", "server/flowcontrol", "server/openapi", "server/registry", "server/typeconverter", "server/websocket", "store"},
+	{"server/api", []string{"server/admission", "server/audit", "server/discovery", "server/fieldmanager", "server/flowcontrol", "server/openapi", "server/registry", "server/transcode", "server/typeconverter", "server/websocket", "store"},
 		"verbs work with any resource: they depend on the registry, not on its kinds"},
 	{"server/openapi", []string{"server/api", "server/registry", "server/openapi/..."}, "the OpenAPI documents describe the resources that the API serves"},
 	{"server/aggregator", []string{"server/api", "server/discovery", "server/openapi", "server/registry/apiregistration"},
@@ -123,6 +123,7 @@ var rules = []rule{
 	{"server/crd/crdtest", append([]string{"server/api", "server/crd", "server/reconcile"}, access...), "it wires an API server for tests"},
 	{"server/discovery", []string{"server/registry"}, "discovery lists the resources in the registry"},
 	{"server/fieldmanager", []string{"server/typeconverter"}, "managed fields depend on the structure of a kind, not on its rules"},
+	{"server/transcode", nil, "the encodings of a kind follow from its Go type"},
 	{"server/typeconverter", nil, "the structure of a kind follows from its Go type or its schema"},
 	{"server/flowcontrol", nil, "priority and fairness depend on the request, not on how it is handled"},
 	{"server/websocket", nil, "streams are converted to messages, whatever they contain"},
