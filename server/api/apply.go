@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
@@ -25,6 +26,13 @@ type configuration struct {
 // decodeConfiguration decodes the body of a server-side apply. That is YAML, but nearly all clients
 // send JSON.
 func (p *patcher) decodeConfiguration() error {
+	if p.typ == types.ApplyCBORPatchType {
+		js, err := cborToJSON(p.data)
+		if err != nil {
+			return fmt.Errorf("error decoding patch: %w", err)
+		}
+		p.data = js
+	}
 	js, isYAML := p.data, !json.Valid(p.data)
 	if isYAML {
 		var err error

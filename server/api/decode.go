@@ -56,6 +56,13 @@ func (c *call) decodeAs(data []byte, t target, strict fieldValidation) (runtime.
 	if m == mediaProtobuf {
 		return decodeProtobuf(data, t)
 	}
+	if m == mediaCBOR {
+		js, err := cborToJSON(data)
+		if err != nil {
+			return nil, unrecognized(t, data, err)
+		}
+		data = js
+	}
 	return c.decodeJSON(data, m == mediaYAML, t, strict)
 }
 

@@ -160,6 +160,8 @@ func appendAny(dst []byte, o output, obj runtime.Object) ([]byte, error) {
 		}
 		apiVersion, kind := obj.GetObjectKind().GroupVersionKind().ToAPIVersionAndKind()
 		return appendMessage(dst, apiVersion, kind, m)
+	case mediaCBOR:
+		return appendCBOR(append(dst, selfDescribed...), obj)
 	case mediaYAML:
 		js, err := json.Marshal(obj)
 		if err != nil {

@@ -31,6 +31,8 @@ func (c *call) respondList(o output, list registry.List) error {
 		return c.respondRawList(list)
 	case o.media == mediaProtobuf:
 		return c.respondProtobufList(o, list)
+	case o.media == mediaCBOR:
+		return c.respondCBORList(o, list)
 	}
 	return c.respondJSONList(o, list)
 }

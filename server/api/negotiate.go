@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,9 +21,14 @@ const (
 	mediaJSON     media = "application/json"
 	mediaYAML     media = "application/yaml"
 	mediaProtobuf media = "application/vnd.kubernetes.protobuf"
+	mediaCBOR     media = "application/cbor"
 )
 
-var allMedia = []media{mediaJSON, mediaYAML, mediaProtobuf}
+var (
+	servedMedia = []media{mediaJSON, mediaYAML, mediaProtobuf, mediaCBOR}
+	// allMedia are those that errors list. Upstream only serves CBOR with a feature gate.
+	allMedia = servedMedia[:3]
+)
 
 // shape is the form of an object that the client asks for: the whole object, only its metadata, or
 // a Table.
@@ -95,7 +101,7 @@ func parseAccept(header string) []clause {
 			continue
 		}
 		switch m := media(a.Type + "/" + a.SubType); {
-		case m == mediaJSON, m == mediaYAML, m == mediaProtobuf:
+		case slices.Contains(servedMedia, m):
 			cl.media = m
 		case a.SubType == "*" && (a.Type == "*" || a.Type == "application"):
 		default:
@@ -131,7 +137,7 @@ func (c *call) negotiate(serves func(media, shape) bool) (output, error) {
 		if !o.setShape(cl.as) || cl.stream != "" && cl.stream != "watch" {
 			continue
 		}
-		for _, m := range allMedia {
+		for _, m := range servedMedia {
 			if (cl.media == "" || cl.media == m) && (o.shape == whole && serves == nil || serves != nil && serves(m, o.shape)) {
 				o.media = m
 				return o, nil
@@ -217,8 +223,7 @@ func (c *call) inputMedia() (media, error) {
 		return mediaJSON, nil
 	}
 	typ, _, _ := strings.Cut(header, ";")
-	switch m := media(strings.ToLower(strings.TrimSpace(typ))); m {
-	case mediaJSON, mediaYAML, mediaProtobuf:
+	if m := media(strings.ToLower(strings.TrimSpace(typ))); slices.Contains(servedMedia, m) {
 		return m, nil
 	}
 	return "", unsupportedMedia(joinMedia(allMedia))

@@ -43,7 +43,7 @@ type patcher struct {
 
 func (c *call) patchType() (types.PatchType, error) {
 	typ, _, _ := strings.Cut(c.r.Header.Get("Content-Type"), ";")
-	supported := []types.PatchType{types.JSONPatchType, types.MergePatchType, types.ApplyYAMLPatchType}
+	supported := []types.PatchType{types.JSONPatchType, types.MergePatchType, types.ApplyYAMLPatchType, types.ApplyCBORPatchType}
 	if _, ok := c.endpoint.version.New().(runtime.Unstructured); !ok {
 		supported = append(supported, types.StrategicMergePatchType)
 	}
@@ -78,7 +78,7 @@ func (c *call) newPatcher(kind schema.GroupVersionKind, newObject func() runtime
 		return nil, err
 	}
 	p := &patcher{c: c, typ: typ, data: data, opts: opts, strict: validationOf(opts.FieldValidation), kind: kind, new: newObject}
-	if typ == types.ApplyYAMLPatchType {
+	if typ == types.ApplyYAMLPatchType || typ == types.ApplyCBORPatchType {
 		return p, c.guardInput(p.decodeConfiguration)
 	}
 	if !json.Valid(data) {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/endpoints/request"
 
 	"skiff/internal/metric"
@@ -142,7 +141,7 @@ func metricVerb(r *http.Request, info *request.RequestInfo, scope string) string
 		return "LIST"
 	case r.Method == http.MethodHead:
 		return http.MethodGet
-	case r.Method == http.MethodPatch && strings.HasPrefix(r.Header.Get("Content-Type"), string(types.ApplyPatchType)):
+	case r.Method == http.MethodPatch && strings.HasPrefix(r.Header.Get("Content-Type"), "application/apply-patch+"):
 		return "APPLY"
 	case methodVerbs[r.Method] == "":
 		return "other"

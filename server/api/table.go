@@ -89,6 +89,9 @@ func (c *call) respondTable(code int, o output, list registry.List, items []stor
 	if list.Revision == 0 && len(items) == 1 {
 		meta = metav1.ListMeta{ResourceVersion: strconv.FormatInt(items[0].revision, 10)}
 	}
+	if o.media == mediaCBOR {
+		return c.respondCBORTable(code, o, opts, meta, items)
+	}
 	b := c.body(code, string(o.media))
 	whole := o.pretty || o.media == mediaYAML
 	var buf []byte

@@ -162,8 +162,11 @@ type initialList struct {
 
 func (s *stream) begin() {
 	typ := string(s.o.media)
-	if s.o.media == mediaProtobuf {
+	switch s.o.media {
+	case mediaProtobuf:
 		typ += ";stream=watch"
+	case mediaCBOR:
+		typ += "-seq" // RFC 8742
 	}
 	s.w.Header().Set("Content-Type", typ)
 	s.w.WriteHeader(http.StatusOK)
@@ -196,7 +199,7 @@ func (s *stream) run(r *http.Request) {
 // them, which is that of an HTTP response.
 func (s *stream) protocols() websocket.Protocols {
 	encoding := websocket.Text
-	if s.o.media == mediaProtobuf {
+	if s.o.media != mediaJSON {
 		encoding = websocket.Binary
 	}
 	return websocket.Protocols{"": encoding, "binary.k8s.io": encoding, "base64.binary.k8s.io": encoding}

@@ -131,6 +131,9 @@ func appendFrame(dst []byte, m media, typ watch.EventType, obj []byte) []byte {
 		dst = appendFrameHead(dst, typ, len(obj))
 		return append(dst, obj...)
 	}
+	if m == mediaCBOR {
+		return appendCBORFrame(dst, typ, obj)
+	}
 	dst = slices.Grow(dst, len(obj)+len(typ)+len(`{"type":"","object":}`)+1)
 	dst = append(dst, `{"type":"`...)
 	dst = append(dst, typ...)
