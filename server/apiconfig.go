@@ -17,6 +17,8 @@ type APIConfig struct {
 	// MaxRequests and MaxMutatingRequests add up to the number of requests served concurrently; 0
 	// means upstream's defaults, 400 and 200.
 	MaxRequests, MaxMutatingRequests int
+	// GoawayChance is the probability that a request makes its client reconnect.
+	GoawayChance float64
 }
 
 func (a *APIConfig) validate() (errs []error) {
@@ -24,6 +26,9 @@ func (a *APIConfig) validate() (errs []error) {
 		if n < 0 || n > 1_000_000 {
 			errs = append(errs, fmt.Errorf("%s: %d is not between 0 and 1000000", flag, n))
 		}
+	}
+	if !(a.GoawayChance >= 0 && a.GoawayChance <= 0.02) {
+		errs = append(errs, fmt.Errorf("goaway-chance: %v is not between 0 and 0.02", a.GoawayChance))
 	}
 	return errs
 }

@@ -241,7 +241,7 @@ func (cp *controlPlane) makeAPI() error {
 		Paths:         cp.paths(published, joining),
 		ClientCAs:     p.Client.Pool, MaxMemory: clientMemory(),
 		Protocols: map[string]func(net.Conn){peertls.Protocol: cp.state.network.Handle},
-		Profiling: cfg.API.Profiling, MaxReads: cfg.API.MaxRequests, MaxWrites: cfg.API.MaxMutatingRequests,
+		Profiling: cfg.API.Profiling, MaxReads: cfg.API.MaxRequests, MaxWrites: cfg.API.MaxMutatingRequests, GoawayChance: cfg.API.GoawayChance,
 		Logger: slog.Default(),
 	})
 	if err != nil {

@@ -133,6 +133,7 @@ func controlPlaneFlags() []cli.Flag {
 		stringFlag("cluster-domain", "cluster.local", "domain of the cluster's DNS names"),
 		stringFlag("max-requests-inflight", "400", "maximum number of concurrent requests, together with max-mutating-requests-inflight"),
 		stringFlag("max-mutating-requests-inflight", "200", "see max-requests-inflight; priority levels share the sum of both"),
+		stringFlag("goaway-chance", "0", "fraction of requests after which the client reconnects, so that clients spread over several servers, at most 0.02"),
 		&cli.BoolFlag{Name: "profiling", Usage: "serve profiles of the process at /debug/pprof to administrators", EnvVars: env("profiling")},
 		stringFlag("node-monitor-grace-period", "40s", "how long a node may be unresponsive before it is marked unhealthy, 2s to 1h"),
 		stringFlag("default-not-ready-toleration-seconds", "300", "how long pods stay on a node that is not ready, unless they set a toleration"),

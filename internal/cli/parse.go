@@ -162,6 +162,14 @@ func (p *parser) number(flag string) int {
 	return n
 }
 
+func (p *parser) fraction(flag string) float64 {
+	x, err := strconv.ParseFloat(p.String(flag), 64)
+	if err != nil {
+		p.badf(flag, "%q is not a number", p.String(flag))
+	}
+	return x
+}
+
 // pause returns the flag's duration, which may be 0.
 func (p *parser) pause(flag string) time.Duration {
 	if s := p.String(flag); s == "" || s == "0" {

@@ -62,6 +62,9 @@ type Config struct {
 	// and streams keep, and to the connections of clients without a certificate of the cluster. The
 	// default is 64 MiB.
 	MaxMemory int64
+	// GoawayChance is the probability that a request over HTTP/2 makes its client open a new
+	// connection, which may lead to another server.
+	GoawayChance float64
 	// RequestTimeout bounds requests that are not long-running. The default is 60 s.
 	RequestTimeout time.Duration
 	// Now returns the current time. The default is time.Now.

@@ -5,9 +5,14 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"net/http"
+	"slices"
 	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apiserver/pkg/authentication/user"
 
 	"skiff/internal/linger"
 )
@@ -28,6 +33,20 @@ const (
 func (s *Server) Shutdown() {
 	s.draining.Store(true)
 	s.end()
+}
+
+// errShuttingDown makes a client try again after a second, perhaps on another server.
+func errShuttingDown() error {
+	return apierrors.NewTooManyRequests("The apiserver is shutting down, please try again later.", 1)
+}
+
+// spreadClients asks for a GOAWAY now and then. Otherwise clients stay with one server for good, and
+// one that has restarted gets none. The connection's active requests and watches continue. Nodes
+// are exempt, because they choose a server themselves.
+func (c *call) spreadClients() {
+	if chance := c.s.cfg.GoawayChance; chance > 0 && c.r.ProtoMajor == 2 && rand.Float64() < chance && !slices.Contains(c.user.GetGroups(), user.NodesGroup) {
+		c.w.Header().Set("Connection", "close")
+	}
 }
 
 // Serve serves HTTP/2 and HTTP/1.1 over TLS on l until ctx is done. If tlsConfig is nil, it serves

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -96,6 +97,61 @@ func TestServeEndsWatches(t *testing.T) {
 				t.Error("the server still accepts connections")
 			}
 		})
+	}
+}
+
+func TestWatchesCanContinueAfterShutdown(t *testing.T) {
+	f, ctx := newFixture(t, nil), testContext(t)
+	c := kubernetes.NewForConfigOrDie(f.remote).CoreV1()
+	first, err := c.ConfigMaps("default").Create(ctx, configMap("a"), metav1.CreateOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := c.Pods("").Watch(ctx, metav1.ListOptions{ResourceVersion: first.ResourceVersion, AllowWatchBookmarks: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	last, err := c.ConfigMaps("default").Create(ctx, configMap("b"), metav1.CreateOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.server.Shutdown()
+	if e := <-w.ResultChan(); e.Type != watch.Bookmark || e.Object.(metav1.Object).GetResourceVersion() != last.ResourceVersion {
+		t.Errorf("got %v, want a bookmark for version %s", e, last.ResourceVersion)
+	}
+	if code, body := do(t, f, http.MethodGet, "/api/v1/pods?watch=true", ""); code != http.StatusTooManyRequests {
+		t.Errorf("new watch: got %d %s, want 429", code, body)
+	}
+}
+
+// TestGoaway checks that a client moves to a new connection while its watch continues.
+func TestGoaway(t *testing.T) {
+	server, _ := certificate(t)
+	s := serveWith(t, server, func(c *api.Config) { c.GoawayChance = 1 })
+	defer s.end(t)
+	var dials atomic.Int32
+	c := kubernetes.NewForConfigOrDie(&rest.Config{
+		Host: "https://" + s.addr, TLSClientConfig: rest.TLSClientConfig{Insecure: true}, QPS: -1,
+		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			dials.Add(1)
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		},
+	}).CoreV1().ConfigMaps("default")
+	w, err := c.Watch(testContext(t), metav1.ListOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Stop()
+	for _, name := range []string{"a", "b", "c"} {
+		if _, err := c.Create(testContext(t), configMap(name), metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		if e := <-w.ResultChan(); e.Type != watch.Added {
+			t.Fatalf("got %v", e)
+		}
+	}
+	if dials.Load() < 2 {
+		t.Error("the client has kept its connection")
 	}
 }
 

@@ -129,6 +129,7 @@ func (s *Server) chain(c *call) error {
 	if err != nil {
 		return err
 	}
+	c.spreadClients()
 	cancel, err := c.setDeadline()
 	if err != nil {
 		return err

@@ -36,6 +36,9 @@ func (c *call) watch() error {
 	if err != nil {
 		return err
 	}
+	if c.remote && c.s.draining.Load() { // after a watch that ends at once, clients would list everything again
+		return errShuttingDown()
+	}
 	if err := c.reserveLasting(watchSize + selectorSize(c.r, &opts)); err != nil {
 		return err
 	}
@@ -275,6 +278,9 @@ func (s *stream) step() <-chan struct{} {
 		if err != nil {
 			return nil // the client is gone, or has received the error
 		}
+	}
+	if last := s.events.LastBookmark(nil); len(last) > 0 && s.remote && s.ctx.Err() == nil {
+		_ = s.write(last) // the client may be gone
 	}
 	return nil
 }

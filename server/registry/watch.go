@@ -171,6 +171,15 @@ func watchError(err error) error {
 	return err
 }
 
+// LastBookmark appends a bookmark for the end of the watch, if the client accepts it and there is
+// progress to report. From there it can continue later, and on a server with a shorter history.
+func (w *Watch) LastBookmark(dst []WatchEvent) []WatchEvent {
+	if !w.bookmarks || w.listing {
+		return dst
+	}
+	return w.bookmark(dst)
+}
+
 // bookmark appends a bookmark if there is progress to report.
 func (w *Watch) bookmark(dst []WatchEvent) []WatchEvent {
 	w.due = w.s.reg.now().Add(bookmarkInterval)
