@@ -13,6 +13,7 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
+	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -242,6 +243,42 @@ func TestHostileEntries(t *testing.T) {
 		}
 		if _ = m.Update(live, obj, "second"); !reflect.DeepEqual(obj.ManagedFields[0].FieldsV1, live.ManagedFields[0].FieldsV1) {
 			t.Errorf("%s: the entries were accepted", name)
+		}
+	}
+}
+
+// BenchmarkUpdate compares both ways for typical writes.
+func BenchmarkUpdate(b *testing.B) {
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: "a", Labels: map[string]string{"app": "a"}}}
+	pod.Spec.Containers = []corev1.Container{{
+		Name: "c", Image: "app", Args: []string{"a"}, Env: []corev1.EnvVar{{Name: "A", Value: "1"}, {Name: "B", Value: "2"}},
+		Ports: []corev1.ContainerPort{{ContainerPort: 80, Protocol: "TCP"}}, VolumeMounts: []corev1.VolumeMount{{Name: "a", MountPath: "/a"}},
+	}}
+	running := pod.DeepCopy()
+	running.Status = corev1.PodStatus{Phase: corev1.PodRunning, Conditions: []corev1.PodCondition{{Type: corev1.PodReady}, {Type: corev1.PodScheduled}}}
+	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{UID: "a"}, Spec: coordinationv1.LeaseSpec{HolderIdentity: new("a"), RenewTime: &metav1.MicroTime{}}}
+	renewed := lease.DeepCopy()
+	renewed.Spec.RenewTime.Time = time.Unix(1, 0)
+	for _, c := range []struct {
+		name      string
+		live, obj runtime.Object
+	}{{"create pod", &corev1.Pod{}, pod.DeepCopy()}, {"pod status", pod, running}, {"renew lease", lease, renewed}} {
+		m := fieldmanager.Manager{Version: versionOf(c.obj, "")}
+		if err := m.Update(nil, c.live, "first"); err != nil {
+			b.Fatal(err)
+		}
+		for way, update := range map[string]func(fieldmanager.Manager, runtime.Object, runtime.Object, string) error{
+			"direct": fieldmanager.Manager.Update, "library": fieldmanager.UpdateByLibrary,
+		} {
+			b.Run(c.name+"/"+way, func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					fieldmanager.Entries{}.SetIn(c.obj)
+					if err := update(m, c.live, c.obj, "first"); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
 		}
 	}
 }
