@@ -44,13 +44,17 @@ type patcher struct {
 func (c *call) patchType() (types.PatchType, error) {
 	typ, _, _ := strings.Cut(c.r.Header.Get("Content-Type"), ";")
 	supported := []types.PatchType{types.JSONPatchType, types.MergePatchType, types.ApplyYAMLPatchType, types.ApplyCBORPatchType}
-	if _, ok := c.endpoint.version.New().(runtime.Unstructured); !ok {
+	_, custom := c.endpoint.version.New().(runtime.Unstructured)
+	if !custom {
 		supported = append(supported, types.StrategicMergePatchType)
 	}
 	for _, t := range supported {
 		if string(t) == typ {
 			return t, nil
 		}
+	}
+	if custom {
+		return "", unsupportedMedia(fmt.Sprintf("%s, %s, %s", types.JSONPatchType, types.MergePatchType, types.ApplyYAMLPatchType))
 	}
 	return "", errNoPatchType()
 }

@@ -130,8 +130,8 @@ func (s *server) define(spec string) {
 	s.settle()
 }
 
-// TestScripts replays the requests in testdata. The responses are those of Kubernetes v1.37, unless
-// a script says otherwise.
+// TestScripts replays the requests in testdata. The responses follow Kubernetes v1.37, unless a
+// script says otherwise.
 func TestScripts(t *testing.T) {
 	apitest.Scripts(t, "testdata/*.txtar", func(t *testing.T) http.Handler {
 		s := newServer(t)

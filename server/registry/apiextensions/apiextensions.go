@@ -102,7 +102,9 @@ func addStoredVersion(d *definition) {
 	}
 }
 
+// startDeletion sets the timestamp itself, because the generation of a definition does not change.
 func startDeletion(d *definition) {
+	d.DeletionTimestamp = new(metav1.Now())
 	if !slices.Contains(d.Finalizers, apiextensionsv1.CustomResourceCleanupFinalizer) {
 		d.Finalizers = append(d.Finalizers, apiextensionsv1.CustomResourceCleanupFinalizer)
 	}
