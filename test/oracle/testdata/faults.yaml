@@ -5,8 +5,6 @@ objects:
   reason: most fields of devices are not validated yet, and resource claims and slices are not scheduled
 - difference: 'TestObjects/(validating|mutating)admissionpolic\S+ .* FieldValue\w+ .*(xpression|fieldRef)'
   reason: the expressions of admission policies are not compiled, because the policies are not enforced yet
-- difference: 'TestObjects/customresourcedefinitions\S+ .*'
-  reason: custom resources are not served yet, and most fields of their definitions are not validated
 - difference: 'TestObjects/(apiservices|clustertrustbundles)\S+ (create|table) (missing cause|accepted in spite of): FieldValueInvalid metadata\.generateName'
   reason: no generated name can be valid for these kinds; Skiff only reports the name, not generateName
 - difference: 'TestObjects/endpointslices\S+ (update|patch) field \.metadata\.generation'

@@ -1,6 +1,8 @@
 # Intended differences from upstream for each test: a regular expression for the complete first
 # line of the report, and the reason. make oracle fails if one matches nothing.
 objects:
+- difference: 'TestObjects/customresourcedefinitions\S+ (update|patch|status|status table) .*(\.status\.|\.rows|spec\.(scope|names\.kind)|caBundle).*'
+  reason: upstream's API server establishes a stored definition, which also makes fields immutable; Skiff's controllers do not run here
 - difference: TestObjects/(apiservices|flowschemas)\S+ (update|patch|status|status table) (.* \.status\.conditions\S*|code 200 instead of 500)
   reason: controllers set these conditions at some time after a write, and the comparison runs without Skiff's
 - difference: TestObjects/selfsubjectrulesreviews\S+ create field \.status\.\w+
