@@ -43,7 +43,7 @@ type Attributes struct {
 	Warn func(text string)
 	// Versions converts the objects to the served versions.
 	Versions Versions
-	// Reinvocation is used by plugins that call webhooks, which may modify objects.
+	// Reinvocation is used by the plugins for policies and webhooks, which may modify objects.
 	Reinvocation Reinvocation
 	// Committer is set by the one Validator that keeps account of writes in other objects. It is not
 	// called for dry runs and deletes, nor for updates that change nothing.
@@ -76,17 +76,6 @@ type Equivalent struct {
 	Kind     schema.GroupVersionKind
 }
 
-// Reinvocation calls the Mutators a second time if a webhook has modified the object after them
-// (KEP-1027).
-type Reinvocation struct {
-	// Wanted is set by the plugin that has modified the object.
-	Wanted bool
-	// Again is set in the second round. There is no third one.
-	Again bool
-	// Notes is the state that the plugin that sets Wanted keeps between the rounds.
-	Notes any
-}
-
 // Plugin is an admission plugin. It implements Mutator, Validator or both.
 type Plugin interface {
 	// Name returns the plugin's upstream name, for example "NamespaceLifecycle".
@@ -111,8 +100,8 @@ type Validator interface {
 // Chain is an ordered list of plugins.
 type Chain []Plugin
 
-// Admit calls all Mutators in order until one returns an error. If a webhook requires reinvocation,
-// it calls all of them again.
+// Admit calls all Mutators in order until one returns an error. If a policy or a webhook requires
+// reinvocation, it calls all of them again.
 func (c Chain) Admit(ctx context.Context, a *Attributes) error {
 	if err := c.admit(ctx, a); err != nil || !a.Reinvocation.Wanted {
 		return err

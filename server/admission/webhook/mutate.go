@@ -32,9 +32,8 @@ func (m *Mutating) Admit(ctx context.Context, a *admission.Attributes) error {
 	if len(hooks) == 0 {
 		return nil
 	}
-	w, r := newWrite(a), reinvocationOf(a)
-	r.begin(a)
-	defer r.end(a)
+	w, r := newWrite(a), a.BeginRound(m.Name())
+	defer r.EndRound()
 	for i, h := range hooks {
 		w.place = i
 		if err := m.admit(ctx, h, w, r); err != nil {
@@ -46,9 +45,9 @@ func (m *Mutating) Admit(ctx context.Context, a *admission.Attributes) error {
 
 // admit calls a hook if it matches the write. In the second round, it only calls hooks that must be
 // reinvoked.
-func (m *Mutating) admit(ctx context.Context, h *hook, w *write, r *reinvocation) error {
+func (m *Mutating) admit(ctx context.Context, h *hook, w *write, r *admission.Calls) error {
 	inv, err := m.match.match(ctx, h, w)
-	if err != nil || inv == nil || w.Reinvocation.Again && !r.again[h.id] {
+	if err != nil || inv == nil || !r.IsDue(h.id) {
 		return err
 	}
 	inv.place = w.place
@@ -67,10 +66,10 @@ func (m *Mutating) admit(ctx context.Context, h *hook, w *write, r *reinvocation
 		warn(w, answer)
 	}
 	if changed {
-		r.changed(w.Attributes)
+		r.Changed()
 	}
 	if h.reinvoked {
-		r.called[h.id] = true
+		r.Reinvocable(h.id)
 	}
 	return m.caller.outcome(ctx, inv, w, time.Since(begin), err)
 }
