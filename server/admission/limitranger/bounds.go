@@ -2,6 +2,7 @@ package limitranger
 
 import (
 	"fmt"
+	"math"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -108,8 +109,12 @@ func checkRatio(t corev1.LimitType, name corev1.ResourceName, bound resource.Qua
 	if !hasLim || lim.IsZero() {
 		return fmt.Errorf("%s max limit to request ratio per %s is %s, but no limit is specified or limit is 0", name, t, bound.String())
 	}
-	if ratio := lim.AsApproximateFloat64() / req.AsApproximateFloat64(); ratio > bound.AsApproximateFloat64() {
+	if ratio := millis(lim) / millis(req); ratio > millis(bound)/1000 {
 		return fmt.Errorf("%s max limit to request ratio per %s is %s, but provided ratio is %f", name, t, bound.String(), ratio)
 	}
 	return nil
 }
+
+// millis returns a quantity as a whole number. Fractions such as 0.7 are inexact, and their ratio can
+// exceed a bound that it is equal to.
+func millis(q resource.Quantity) float64 { return math.Round(q.AsApproximateFloat64() * 1000) }

@@ -3,12 +3,16 @@
 package limitranger
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/cache"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
 	"skiff/server/admission"
@@ -17,21 +21,36 @@ import (
 // Plugin is the admission plugin LimitRanger.
 type Plugin struct {
 	lister corelisters.LimitRangeLister
+	live   Live
+	// without has the namespaces that had no limit ranges when they were last read with live.
+	without *cache.LRUExpireCache
 }
 
+// Live returns the limit ranges of a namespace from the API server.
+type Live func(ctx context.Context, namespace string) ([]corev1.LimitRange, error)
+
+const (
+	// An empty cache may be behind: the server has just started, or a namespace was created together
+	// with its limit range and its pods. Like upstream, the plugin checks that once per liveInterval.
+	liveInterval  = 30 * time.Second
+	maxNamespaces = 1000
+)
+
 // New returns the plugin.
-func New(lister corelisters.LimitRangeLister) *Plugin { return &Plugin{lister} }
+func New(lister corelisters.LimitRangeLister, live Live) *Plugin {
+	return &Plugin{lister, live, cache.NewLRUExpireCache(maxNamespaces)}
+}
 
 // Name implements admission.Plugin.
 func (*Plugin) Name() string { return "LimitRanger" }
 
 // Admit implements admission.Mutator.
-func (p *Plugin) Admit(_ context.Context, a *admission.Attributes) error {
+func (p *Plugin) Admit(ctx context.Context, a *admission.Attributes) error {
 	pod, ok := a.Object.(*corev1.Pod)
 	if !ok || !applies(a) {
 		return nil
 	}
-	ranges, err := p.ranges(a)
+	ranges, err := p.ranges(ctx, a)
 	for _, r := range ranges {
 		setDefaults(r, pod)
 	}
@@ -39,11 +58,11 @@ func (p *Plugin) Admit(_ context.Context, a *admission.Attributes) error {
 }
 
 // Validate implements admission.Validator.
-func (p *Plugin) Validate(_ context.Context, a *admission.Attributes) error {
+func (p *Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
 	if !applies(a) {
 		return nil
 	}
-	ranges, err := p.ranges(a)
+	ranges, err := p.ranges(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -77,10 +96,25 @@ func applies(a *admission.Attributes) bool {
 	return false
 }
 
-func (p *Plugin) ranges(a *admission.Attributes) ([]*corev1.LimitRange, error) {
+// ranges returns the limit ranges of the write's namespace. They are sorted, so that the same default
+// always wins.
+func (p *Plugin) ranges(ctx context.Context, a *admission.Attributes) ([]*corev1.LimitRange, error) {
 	list, err := p.lister.LimitRanges(a.Namespace).List(labels.Everything())
 	if err != nil {
 		return nil, a.Forbidden(fmt.Errorf("unable to %s %v at this time because there was an error enforcing limit ranges", a.Operation, a.Resource))
 	}
+	if _, checked := p.without.Get(a.Namespace); len(list) == 0 && !checked {
+		items, err := p.live(ctx, a.Namespace)
+		if err != nil {
+			return nil, fmt.Errorf("read the limit ranges of namespace %s: %w", a.Namespace, err)
+		}
+		if len(items) == 0 {
+			p.without.Add(a.Namespace, nil, liveInterval)
+		}
+		for i := range items {
+			list = append(list, &items[i])
+		}
+	}
+	slices.SortFunc(list, func(a, b *corev1.LimitRange) int { return cmp.Compare(a.Name, b.Name) })
 	return list, nil
 }

@@ -64,3 +64,11 @@ func (r live) ingressClasses(ctx context.Context) ([]networkingv1.IngressClass, 
 	}
 	return l.Items, nil
 }
+
+func (r live) limitRanges(ctx context.Context, namespace string) ([]corev1.LimitRange, error) {
+	l, err := r.CoreV1().LimitRanges(namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	return l.Items, nil
+}

@@ -69,7 +69,9 @@ var table = []row{
 	{name: "NamespaceLifecycle", mode: alwaysOn, new: func(b *builder) admission.Plugin {
 		return lifecycle.New(b.Informers.Namespaces().Lister(), b.live.namespace, b.Clock)
 	}},
-	{name: "LimitRanger", new: func(b *builder) admission.Plugin { return limitranger.New(b.Informers.LimitRanges().Lister()) }},
+	{name: "LimitRanger", new: func(b *builder) admission.Plugin {
+		return limitranger.New(b.Informers.LimitRanges().Lister(), b.live.limitRanges)
+	}},
 	{name: "ServiceAccount", mode: alwaysOn, new: func(b *builder) admission.Plugin {
 		return serviceaccount.New(b.Informers.ServiceAccounts().Lister(), b.live.serviceAccount)
 	}},
