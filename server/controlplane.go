@@ -29,6 +29,7 @@ import (
 	"skiff/server/adminapi"
 	"skiff/server/admission"
 	"skiff/server/admission/plugins"
+	"skiff/server/admission/policy"
 	"skiff/server/admission/webhook"
 	"skiff/server/aggregator"
 	"skiff/server/api"
@@ -49,6 +50,7 @@ import (
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/apiservices"
 	"skiff/server/reconcile/events"
+	"skiff/server/registry/admissionregistration"
 	"skiff/server/registry/authentication"
 	"skiff/server/registry/authorization"
 	"skiff/server/registry/builtin"
@@ -68,14 +70,16 @@ type controlPlane struct {
 	crds  *crd.Manager
 	audit *audit.Log // nil if disabled
 	admin kubernetes.Interface
-	// bootstrapUser writes the objects that the start depends on. Webhooks are not called for its
-	// requests.
+	// bootstrapUser writes the objects that the start depends on. Webhooks, policies and quotas do
+	// not apply to its requests.
 	bootstrapUser user.Info
 	informers     *sharedInformers
 	events        *events.Broadcaster
 	addrs         *addresses
 	tunnels       *tunnel.Server
 	webhooks      *webhook.Metrics
+	policies      *policy.Metrics
+	policyParams  *policy.Params
 	plugins       []string // names of the admission plugins
 	serving       *pki.Certificate
 	// kubelet is the serving certificate of this server's node.
@@ -135,6 +139,9 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 		return nil, fmt.Errorf("create the in-process client: %w", err)
 	}
 	if cp.apiServices, err = apiservices.New(own); err != nil {
+		return nil, err
+	}
+	if cp.policyParams, err = policy.NewParams(apiclient.InProcess(handler, as("system:apiserver", user.SystemPrivilegedGroup))); err != nil {
 		return nil, err
 	}
 	cp.informers = &sharedInformers{
@@ -228,6 +235,7 @@ func (cp *controlPlane) makeAPI() error {
 			Certificates:   certificates.Deps{Authorizer: rights},
 			Authentication: authentication.Deps{Tokens: cp.users, Audiences: issuer.Audiences()},
 			Authorization:  authorization.Deps{Authorizer: rights, Rules: rights},
+			Policies:       admissionregistration.Deps{Authorizer: rights, Resource: cp.policyParams.Resource, Objects: cp.objects},
 			Metrics:        metrics.Deps{Nodes: cp.informers.Nodes().Lister(), Pods: cp.informers.Pods().Lister(), Connect: cp.nodes},
 		}),
 		Authenticator: cp.users,
@@ -296,10 +304,11 @@ func (cp *controlPlane) nodeConnector(identity *pki.Certificate) *nodeconn.Conne
 }
 
 func (cp *controlPlane) admissionChain(rights authorizer.UnconditionalAuthorizer, nodes *nodeconn.Connector) admission.Chain {
-	cp.webhooks = webhook.NewMetrics()
+	cp.webhooks, cp.policies = webhook.NewMetrics(), policy.NewMetrics()
 	chain := plugins.New(plugins.Deps{
 		Informers: cp.informers, Client: cp.admin, Authorizer: rights, Tolerations: cp.cfg.NodeLoss.tolerations(),
 		ExternalIPs: cp.cfg.ExternalIPCIDRs, Options: cp.cfg.Admission.options, Starter: cp.bootstrapUser, WebhookMetrics: cp.webhooks,
+		Params: cp.policyParams, PolicyMetrics: cp.policies,
 		Services: &nodeconn.ServiceDialer{
 			Services: cp.informers.Services().Lister(), Endpoints: cp.informers.EndpointSlices().Lister(), Nodes: cp.nodes,
 		},
@@ -372,6 +381,7 @@ func (cp *controlPlane) run(ctx context.Context, listener net.Listener, observer
 	if serveErr := server.Wait(); err == nil {
 		err = serveErr
 	}
+	cp.policyParams.Close()
 	closeAuditLog(cp.audit)
 	cp.informers.Shutdown()
 	cp.aggregator.Close()

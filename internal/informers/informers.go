@@ -66,6 +66,8 @@ type Factory interface {
 	Jobs() batch.JobInformer
 	Leases() coordination.LeaseInformer
 	LimitRanges() core.LimitRangeInformer
+	MutatingAdmissionPolicies() admissionregistration.MutatingAdmissionPolicyInformer
+	MutatingAdmissionPolicyBindings() admissionregistration.MutatingAdmissionPolicyBindingInformer
 	MutatingWebhookConfigurations() admissionregistration.MutatingWebhookConfigurationInformer
 	Namespaces() core.NamespaceInformer
 	Nodes() core.NodeInformer
@@ -86,6 +88,8 @@ type Factory interface {
 	Services() core.ServiceInformer
 	StatefulSets() apps.StatefulSetInformer
 	StorageClasses() storage.StorageClassInformer
+	ValidatingAdmissionPolicies() admissionregistration.ValidatingAdmissionPolicyInformer
+	ValidatingAdmissionPolicyBindings() admissionregistration.ValidatingAdmissionPolicyBindingInformer
 	ValidatingWebhookConfigurations() admissionregistration.ValidatingWebhookConfigurationInformer
 	VolumeAttachments() storage.VolumeAttachmentInformer
 	VolumeAttributesClasses() storage.VolumeAttributesClassInformer

@@ -105,6 +105,12 @@ func (f *factory) IPAddresses() networking.IPAddressInformer   { return f.networ
 func (f *factory) Jobs() batch.JobInformer                     { return f.batch().Jobs() }
 func (f *factory) Leases() coordination.LeaseInformer          { return f.coordination().Leases() }
 func (f *factory) LimitRanges() core.LimitRangeInformer        { return f.core().LimitRanges() }
+func (f *factory) MutatingAdmissionPolicies() admissionregistration.MutatingAdmissionPolicyInformer {
+	return f.admissionregistration().MutatingAdmissionPolicies()
+}
+func (f *factory) MutatingAdmissionPolicyBindings() admissionregistration.MutatingAdmissionPolicyBindingInformer {
+	return f.admissionregistration().MutatingAdmissionPolicyBindings()
+}
 func (f *factory) MutatingWebhookConfigurations() admissionregistration.MutatingWebhookConfigurationInformer {
 	return f.admissionregistration().MutatingWebhookConfigurations()
 }
@@ -139,6 +145,12 @@ func (f *factory) ServiceCIDRs() networking.ServiceCIDRInformer { return f.netwo
 func (f *factory) Services() core.ServiceInformer               { return f.core().Services() }
 func (f *factory) StatefulSets() apps.StatefulSetInformer       { return f.apps().StatefulSets() }
 func (f *factory) StorageClasses() storage.StorageClassInformer { return f.storage().StorageClasses() }
+func (f *factory) ValidatingAdmissionPolicies() admissionregistration.ValidatingAdmissionPolicyInformer {
+	return f.admissionregistration().ValidatingAdmissionPolicies()
+}
+func (f *factory) ValidatingAdmissionPolicyBindings() admissionregistration.ValidatingAdmissionPolicyBindingInformer {
+	return f.admissionregistration().ValidatingAdmissionPolicyBindings()
+}
 func (f *factory) ValidatingWebhookConfigurations() admissionregistration.ValidatingWebhookConfigurationInformer {
 	return f.admissionregistration().ValidatingWebhookConfigurations()
 }

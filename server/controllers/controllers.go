@@ -65,6 +65,7 @@ import (
 	"skiff/server/controllers/tokencleaner"
 	"skiff/server/controllers/ttlafterfinished"
 	"skiff/server/controllers/vacprotection"
+	"skiff/server/controllers/validatingadmissionpolicystatus"
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/apiservices"
 	"skiff/server/reconcile/events"
@@ -151,6 +152,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		serviceaccounttoken.New(d.Client, d.Informers, serviceaccounttoken.Config{Sign: d.SignToken, IsPermanent: d.IsTokenPermanent, CA: d.RootCA}),
 		rootcacertpublisher.New(d.Client, d.Informers, d.RootCA),
 		resourcequota.New(d.Client, d.Metadata, d.Informers, d.Clock),
+		validatingadmissionpolicystatus.New(d.Client, d.Informers, d.Clock),
 		clusterroleaggregation.New(d.Client, d.Informers),
 		csrsigning.New(d.Client, d.Informers, d.Clock, d.Certificates),
 		csrapproving.New(d.Client, d.Informers, d.Clock, d.NodeApproval),

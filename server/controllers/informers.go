@@ -36,6 +36,11 @@ func sharedInformers(f informers.Factory) map[schema.GroupVersionResource]cache.
 
 		{Group: "autoscaling", Version: "v2", Resource: "horizontalpodautoscalers"}: f.HorizontalPodAutoscalers().Informer(),
 
+		r("admissionregistration.k8s.io", "mutatingadmissionpolicies"):         f.MutatingAdmissionPolicies().Informer(),
+		r("admissionregistration.k8s.io", "mutatingadmissionpolicybindings"):   f.MutatingAdmissionPolicyBindings().Informer(),
+		r("admissionregistration.k8s.io", "validatingadmissionpolicies"):       f.ValidatingAdmissionPolicies().Informer(),
+		r("admissionregistration.k8s.io", "validatingadmissionpolicybindings"): f.ValidatingAdmissionPolicyBindings().Informer(),
+
 		r("policy", "poddisruptionbudgets"):                    f.PodDisruptionBudgets().Informer(),
 		r("discovery.k8s.io", "endpointslices"):                f.EndpointSlices().Informer(),
 		r("coordination.k8s.io", "leases"):                     f.Leases().Informer(),

@@ -19,6 +19,7 @@ import (
 	"skiff/internal/informers"
 	"skiff/server/admission"
 	"skiff/server/admission/plugins"
+	"skiff/server/admission/policy"
 	"skiff/server/api"
 	"skiff/server/authn"
 	"skiff/server/authn/token"
@@ -42,7 +43,13 @@ func newSkiff(t *testing.T) http.RoundTripper {
 	administrator := apiclient.NewTransport(handler, &user.DefaultInfo{
 		Name: "oracle", UID: "oracle", Groups: []string{user.SystemPrivilegedGroup, user.AllAuthenticated},
 	})
-	admin := kubernetes.NewForConfigOrDie(apiclient.InProcess(handler, &user.DefaultInfo{Name: "server", Groups: []string{user.SystemPrivilegedGroup}}))
+	config := apiclient.InProcess(handler, &user.DefaultInfo{Name: "server", Groups: []string{user.SystemPrivilegedGroup}})
+	admin := kubernetes.NewForConfigOrDie(config)
+	params, err := policy.NewParams(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(params.Close)
 	informers := informers.New(admin, informers.Options{})
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -73,7 +80,7 @@ func newSkiff(t *testing.T) http.RoundTripper {
 			Authorization:  authorization.Deps{Authorizer: rights, Rules: rights},
 		}),
 		Admission: slices.DeleteFunc(
-			plugins.New(plugins.Deps{Informers: informers, Client: admin, Authorizer: rights}),
+			plugins.New(plugins.Deps{Informers: informers, Client: admin, Authorizer: rights, Params: params}),
 			func(p admission.Plugin) bool {
 				// The first is off by default in upstream, and the second does not exist there.
 				return p.Name() == "DenyServiceExternalIPs" || p.Name() == "UnsupportedFeatureWarning"

@@ -31,6 +31,7 @@ import (
 	"skiff/server/admission/noderestriction"
 	"skiff/server/admission/nodetaint"
 	"skiff/server/admission/podsecurity"
+	"skiff/server/admission/policy"
 	"skiff/server/admission/priority"
 	"skiff/server/admission/pvcresize"
 	"skiff/server/admission/resourcequota"
@@ -64,7 +65,7 @@ const (
 )
 
 // table contains all plugins in the order in which they are called. The order is upstream's.
-// Webhooks come after all other mutating plugins.
+// Policies and webhooks come after all other mutating plugins.
 var table = []row{
 	{name: "NamespaceLifecycle", mode: alwaysOn, new: func(b *builder) admission.Plugin {
 		return lifecycle.New(b.Informers.Namespaces().Lister(), b.live.namespace, b.Clock)
@@ -109,12 +110,14 @@ var table = []row{
 			Services: b.Informers.Services().Lister(), IngressClasses: b.live.ingressClasses,
 		})
 	}},
+	{name: "MutatingAdmissionPolicy", new: func(b *builder) admission.Plugin { return policy.NewMutating(b.policies()) }},
 	{name: "MutatingAdmissionWebhook", new: func(b *builder) admission.Plugin {
 		if b.mutating == nil {
 			return nil
 		}
 		return b.mutating
 	}},
+	{name: "ValidatingAdmissionPolicy", new: func(b *builder) admission.Plugin { return policy.NewValidating(b.policies()) }},
 	{name: "ValidatingAdmissionWebhook", new: func(b *builder) admission.Plugin {
 		if b.validating == nil {
 			return nil
@@ -146,6 +149,9 @@ type Deps struct {
 	// be nil.
 	Starter        user.Info
 	WebhookMetrics *webhook.Metrics
+	// Params reads the parameters of policies; it may be nil if there are none. PolicyMetrics may be nil.
+	Params        *policy.Params
+	PolicyMetrics *policy.Metrics
 	// Options are the user's settings.
 	Options Options
 	// Clock is the clock; nil means the real one.
@@ -183,6 +189,10 @@ type builder struct {
 	// mutating and validating are nil if webhooks are disabled.
 	mutating   *webhook.Mutating
 	validating *webhook.Validating
+}
+
+func (b *builder) policies() policy.Config {
+	return policy.Config{Informers: b.Informers, Client: b.Client, Params: b.Params, Authorizer: b.Authorizer, Starter: b.Starter, Metrics: b.PolicyMetrics}
 }
 
 func (b *builder) podSecurity() admission.Plugin {

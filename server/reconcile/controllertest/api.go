@@ -73,13 +73,14 @@ var clusterScoped = []string{
 	"PriorityClass", "StorageClass", "ServiceCIDR", "IPAddress", "RuntimeClass", "IngressClass", "VolumeAttachment",
 	"VolumeAttributesClass", "CSIDriver", "CSINode",
 	"FlowSchema", "PriorityLevelConfiguration", "StorageVersionMigration",
+	"MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding",
 }
 
 // groups contains the served group versions.
 var groups = []string{
 	"v1", "apps/v1", "batch/v1", "autoscaling/v2", "discovery.k8s.io/v1", "policy/v1", "coordination.k8s.io/v1",
 	"rbac.authorization.k8s.io/v1", "certificates.k8s.io/v1", "networking.k8s.io/v1", "scheduling.k8s.io/v1", "storage.k8s.io/v1",
-	"flowcontrol.apiserver.k8s.io/v1", "node.k8s.io/v1", "storagemigration.k8s.io/v1",
+	"flowcontrol.apiserver.k8s.io/v1", "node.k8s.io/v1", "storagemigration.k8s.io/v1", "admissionregistration.k8s.io/v1",
 }
 
 // NewAPI returns an empty API that serves all kinds that controllers use.

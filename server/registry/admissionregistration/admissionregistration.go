@@ -7,6 +7,7 @@ import (
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"skiff/internal/defaults"
 	"skiff/server/registry"
@@ -76,6 +77,11 @@ func MutatingWebhookConfigurations() *registry.Resource {
 	}
 }
 
+// asCreate validates a new object as an update of an empty one.
+func asCreate[T any](validate func(ctx context.Context, obj, old *T) field.ErrorList) func(context.Context, *T) field.ErrorList {
+	return func(ctx context.Context, obj *T) field.ErrorList { return validate(ctx, obj, new(T)) }
+}
+
 func policyColumns(what, description string) []table.Column {
 	return []table.Column{
 		table.Name(),
@@ -86,7 +92,7 @@ func policyColumns(what, description string) []table.Column {
 }
 
 // ValidatingAdmissionPolicies returns the resource validatingadmissionpolicies.
-func ValidatingAdmissionPolicies() *registry.Resource {
+func ValidatingAdmissionPolicies(d Deps) *registry.Resource {
 	type policy = admissionv1.ValidatingAdmissionPolicy
 	return &registry.Resource{
 		Group: Group, Plural: "validatingadmissionpolicies", Singular: "validatingadmissionpolicy", Kind: "ValidatingAdmissionPolicy",
@@ -103,8 +109,8 @@ func ValidatingAdmissionPolicies() *registry.Resource {
 			}),
 			PrepareUpdate:  registry.PrepareUpdate(func(_ context.Context, p, old *policy) { p.Status = old.Status }),
 			Generation:     true,
-			Validate:       registry.Validate(validateValidatingPolicy),
-			ValidateUpdate: registry.ValidateUpdate(validateValidatingPolicyUpdate),
+			Validate:       registry.Validate(asCreate(d.validateValidatingPolicy)),
+			ValidateUpdate: registry.ValidateUpdate(d.validateValidatingPolicy),
 		},
 		Columns: policyColumns("Validations", "Validations indicates the number of validation rules defined in this configuration"),
 		Cells: registry.Cells(func(p *policy) []any {
@@ -122,7 +128,7 @@ func ValidatingAdmissionPolicies() *registry.Resource {
 }
 
 // MutatingAdmissionPolicies returns the resource mutatingadmissionpolicies.
-func MutatingAdmissionPolicies() *registry.Resource {
+func MutatingAdmissionPolicies(d Deps) *registry.Resource {
 	type policy = admissionv1.MutatingAdmissionPolicy
 	return &registry.Resource{
 		Group: Group, Plural: "mutatingadmissionpolicies", Singular: "mutatingadmissionpolicy", Kind: "MutatingAdmissionPolicy",
@@ -135,8 +141,8 @@ func MutatingAdmissionPolicies() *registry.Resource {
 				defaultMatchResources(p.Spec.MatchConstraints)
 			}),
 			Generation:     true,
-			Validate:       registry.Validate(validateMutatingPolicy),
-			ValidateUpdate: registry.ValidateUpdate(validateMutatingPolicyUpdate),
+			Validate:       registry.Validate(asCreate(d.validateMutatingPolicy)),
+			ValidateUpdate: registry.ValidateUpdate(d.validateMutatingPolicy),
 		},
 		Columns: policyColumns("Mutations", "Mutation indicates the number of mutations rules defined in this configuration"),
 		Cells: registry.Cells(func(p *policy) []any {
@@ -156,7 +162,7 @@ func bindingColumns() []table.Column {
 
 // ValidatingAdmissionPolicyBindings returns the resource
 // validatingadmissionpolicybindings.
-func ValidatingAdmissionPolicyBindings() *registry.Resource {
+func ValidatingAdmissionPolicyBindings(d Deps) *registry.Resource {
 	type binding = admissionv1.ValidatingAdmissionPolicyBinding
 	return &registry.Resource{
 		Group: Group, Plural: "validatingadmissionpolicybindings", Singular: "validatingadmissionpolicybinding", Kind: "ValidatingAdmissionPolicyBinding",
@@ -166,8 +172,8 @@ func ValidatingAdmissionPolicyBindings() *registry.Resource {
 			FreeFinalizers: true,
 			Default:        registry.Default(func(b *binding) { defaultMatchResources(b.Spec.MatchResources) }),
 			Generation:     true,
-			Validate:       registry.Validate(validateValidatingBinding),
-			ValidateUpdate: registry.ValidateUpdate(validateValidatingBindingUpdate),
+			Validate:       registry.Validate(asCreate(d.validateValidatingBinding)),
+			ValidateUpdate: registry.ValidateUpdate(d.validateValidatingBinding),
 		},
 		Columns: bindingColumns(),
 		Cells: registry.Cells(func(b *binding) []any {
@@ -178,7 +184,7 @@ func ValidatingAdmissionPolicyBindings() *registry.Resource {
 
 // MutatingAdmissionPolicyBindings returns the resource
 // mutatingadmissionpolicybindings.
-func MutatingAdmissionPolicyBindings() *registry.Resource {
+func MutatingAdmissionPolicyBindings(d Deps) *registry.Resource {
 	type binding = admissionv1.MutatingAdmissionPolicyBinding
 	return &registry.Resource{
 		Group: Group, Plural: "mutatingadmissionpolicybindings", Singular: "mutatingadmissionpolicybinding", Kind: "MutatingAdmissionPolicyBinding",
@@ -188,8 +194,8 @@ func MutatingAdmissionPolicyBindings() *registry.Resource {
 			FreeFinalizers: true,
 			Default:        registry.Default(func(b *binding) { defaultMatchResources(b.Spec.MatchResources) }),
 			Generation:     true,
-			Validate:       registry.Validate(validateMutatingBinding),
-			ValidateUpdate: registry.ValidateUpdate(validateMutatingBindingUpdate),
+			Validate:       registry.Validate(asCreate(d.validateMutatingBinding)),
+			ValidateUpdate: registry.ValidateUpdate(d.validateMutatingBinding),
 		},
 		Columns: bindingColumns(),
 		Cells: registry.Cells(func(b *binding) []any {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
+	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/validate/content"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -15,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	utilvalidation "k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/client-go/util/jsonpath"
 
 	"skiff/server/registry/check"
 )
@@ -30,7 +32,16 @@ var (
 	reserved   = strings.Fields("true false null in as break const continue else for function if import let loop package namespace return var void while")
 )
 
-func validateValidatingPolicy(_ context.Context, p *admissionv1.ValidatingAdmissionPolicy) field.ErrorList {
+func (d Deps) validateValidatingPolicy(ctx context.Context, p, old *admissionv1.ValidatingAdmissionPolicy) field.ErrorList {
+	s, was := &p.Spec, &old.Spec
+	errs := append(validateValidatingSpec(p), compileExpressions(ctx, validatingExpressions(s), validatingExpressions(was), s.ParamKind != nil, len(s.Variables) > 0)...)
+	if len(errs) > 0 {
+		return errs
+	}
+	return d.authorizeKind(ctx, s.ParamKind, was.ParamKind)
+}
+
+func validateValidatingSpec(p *admissionv1.ValidatingAdmissionPolicy) field.ErrorList {
 	s, fld := &p.Spec, field.NewPath("spec")
 	errs := validatePolicy(s.FailurePolicy, s.ParamKind, s.MatchConstraints, s.MatchConditions, s.Variables, fld)
 	if len(s.Validations) == 0 && len(s.AuditAnnotations) == 0 {
@@ -41,10 +52,6 @@ func validateValidatingPolicy(_ context.Context, p *admissionv1.ValidatingAdmiss
 		errs = append(errs, validateValidation(&s.Validations[i], fld.Child("validations").Index(i))...)
 	}
 	return append(errs, validateAudit(p.Name, s.AuditAnnotations, fld.Child("auditAnnotations"))...)
-}
-
-func validateValidatingPolicyUpdate(ctx context.Context, p, _ *admissionv1.ValidatingAdmissionPolicy) field.ErrorList {
-	return validateValidatingPolicy(ctx, p)
 }
 
 // validatePolicy checks the fields that both kinds of policies share.
@@ -168,16 +175,27 @@ func validatePolicyStatus(_ context.Context, p, _ *admissionv1.ValidatingAdmissi
 			if w.Warning == "" {
 				errs = append(errs, field.Required(path.Child("warning"), ""))
 			}
-			if strings.TrimSpace(w.FieldRef) == "" {
+			if ref := strings.TrimSpace(w.FieldRef); ref == "" {
 				errs = append(errs, field.Required(path.Child("fieldRef"), ""))
+			} else if _, err := jsonpath.Parse("spec", "{"+ref+"}"); err != nil {
+				errs = append(errs, field.Invalid(path.Child("fieldRef"), ref, fmt.Sprintf("invalid JSONPath: %v", err)))
 			}
 		}
 	}
 	return append(errs, metav1validation.ValidateConditions(p.Status.Conditions, fld.Child("conditions"))...)
 }
 
-func validateMutatingPolicy(_ context.Context, p *admissionv1.MutatingAdmissionPolicy) field.ErrorList {
-	s, fld := &p.Spec, field.NewPath("spec")
+func (d Deps) validateMutatingPolicy(ctx context.Context, p, old *admissionv1.MutatingAdmissionPolicy) field.ErrorList {
+	s, was := &p.Spec, &old.Spec
+	errs := append(validateMutatingSpec(s), compileExpressions(ctx, mutatingExpressions(s), mutatingExpressions(was), s.ParamKind != nil, len(s.Variables) > 0)...)
+	if len(errs) > 0 {
+		return errs
+	}
+	return d.authorizeKind(ctx, s.ParamKind, was.ParamKind)
+}
+
+func validateMutatingSpec(s *admissionv1.MutatingAdmissionPolicySpec) field.ErrorList {
+	fld := field.NewPath("spec")
 	errs := validatePolicy(s.FailurePolicy, s.ParamKind, s.MatchConstraints, s.MatchConditions, s.Variables, fld)
 	errs = append(errs, validateMutates(s.MatchConstraints, fld.Child("matchConstraints"))...)
 	if len(s.Mutations) == 0 {
@@ -187,10 +205,6 @@ func validateMutatingPolicy(_ context.Context, p *admissionv1.MutatingAdmissionP
 		errs = append(errs, validateMutation(&s.Mutations[i], fld.Child("mutations").Index(i))...)
 	}
 	return append(errs, check.OneOf(s.ReinvocationPolicy, reinvocationPolicies, fld.Child("reinvocationPolicy"))...)
-}
-
-func validateMutatingPolicyUpdate(ctx context.Context, p, _ *admissionv1.MutatingAdmissionPolicy) field.ErrorList {
-	return validateMutatingPolicy(ctx, p)
 }
 
 // validateMutates checks that the rules only match operations on objects that can be changed, not
@@ -218,7 +232,7 @@ func validateMutation(m *admissionv1.Mutation, fld *field.Path) field.ErrorList 
 		if m.JSONPatch == nil {
 			errs = append(errs, field.Required(patch, "must be specified when patchType is JSONPatch"))
 		} else if strings.TrimSpace(m.JSONPatch.Expression) == "" {
-			errs = append(errs, field.Required(patch.Child("expression"), "expression is not specified"))
+			errs = append(errs, field.Required(patch.Child("expression"), ""))
 		}
 		if m.ApplyConfiguration != nil {
 			errs = append(errs, field.Invalid(apply, "{applyConfiguration}", "must not be specified when patchType is JSONPatch"))
@@ -227,7 +241,7 @@ func validateMutation(m *admissionv1.Mutation, fld *field.Path) field.ErrorList 
 		if m.ApplyConfiguration == nil {
 			errs = append(errs, field.Required(apply, "must be specified when patchType is ApplyConfiguration"))
 		} else if strings.TrimSpace(m.ApplyConfiguration.Expression) == "" {
-			errs = append(errs, field.Required(apply.Child("expression"), "expression is not specified"))
+			errs = append(errs, field.Required(apply.Child("expression"), ""))
 		}
 		if m.JSONPatch != nil {
 			errs = append(errs, field.Invalid(patch, "{jsonPatch}", "must not be specified when patchType is ApplyConfiguration"))
@@ -238,7 +252,7 @@ func validateMutation(m *admissionv1.Mutation, fld *field.Path) field.ErrorList 
 	return errs
 }
 
-func validateValidatingBinding(_ context.Context, b *admissionv1.ValidatingAdmissionPolicyBinding) field.ErrorList {
+func (d Deps) validateValidatingBinding(ctx context.Context, b, old *admissionv1.ValidatingAdmissionPolicyBinding) field.ErrorList {
 	fld := field.NewPath("spec")
 	errs := validateBinding(b.Spec.PolicyName, b.Spec.ParamRef, b.Spec.MatchResources, fld)
 	actions, path := b.Spec.ValidationActions, fld.Child("validationActions")
@@ -256,21 +270,20 @@ func validateValidatingBinding(_ context.Context, b *admissionv1.ValidatingAdmis
 	if len(actions) == 0 {
 		errs = append(errs, field.Required(path, "at least one validation action is required"))
 	}
-	return errs
+	if len(errs) > 0 || apiequality.Semantic.DeepEqual(b.Spec, old.Spec) {
+		return errs
+	}
+	return d.authorizeRef(ctx, "validatingadmissionpolicies", b.Spec.PolicyName, b.Spec.ParamRef)
 }
 
-func validateValidatingBindingUpdate(ctx context.Context, b, _ *admissionv1.ValidatingAdmissionPolicyBinding) field.ErrorList {
-	return validateValidatingBinding(ctx, b)
-}
-
-func validateMutatingBinding(_ context.Context, b *admissionv1.MutatingAdmissionPolicyBinding) field.ErrorList {
+func (d Deps) validateMutatingBinding(ctx context.Context, b, old *admissionv1.MutatingAdmissionPolicyBinding) field.ErrorList {
 	fld := field.NewPath("spec")
 	errs := validateBinding(b.Spec.PolicyName, b.Spec.ParamRef, b.Spec.MatchResources, fld)
-	return append(errs, validateMutates(b.Spec.MatchResources, fld.Child("matchResources"))...)
-}
-
-func validateMutatingBindingUpdate(ctx context.Context, b, _ *admissionv1.MutatingAdmissionPolicyBinding) field.ErrorList {
-	return validateMutatingBinding(ctx, b)
+	errs = append(errs, validateMutates(b.Spec.MatchResources, fld.Child("matchResources"))...)
+	if len(errs) > 0 || apiequality.Semantic.DeepEqual(b.Spec, old.Spec) {
+		return errs
+	}
+	return d.authorizeRef(ctx, "mutatingadmissionpolicies", b.Spec.PolicyName, b.Spec.ParamRef)
 }
 
 // validateBinding checks the fields that both kinds of bindings share.

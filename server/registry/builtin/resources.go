@@ -43,6 +43,7 @@ type Deps struct {
 	Authentication authentication.Deps
 	Authorization  authorization.Deps
 	Metrics        metrics.Deps
+	Policies       admissionregistration.Deps
 }
 
 // Resources returns the built-in resources, in the order in which discovery lists their groups.
@@ -83,11 +84,11 @@ func Resources(d Deps) []*registry.Resource {
 		storage.StorageClasses(),
 		storage.VolumeAttachments(),
 		storage.VolumeAttributesClasses(),
-		admissionregistration.MutatingAdmissionPolicies(),
-		admissionregistration.MutatingAdmissionPolicyBindings(),
+		admissionregistration.MutatingAdmissionPolicies(d.Policies),
+		admissionregistration.MutatingAdmissionPolicyBindings(d.Policies),
 		admissionregistration.MutatingWebhookConfigurations(),
-		admissionregistration.ValidatingAdmissionPolicies(),
-		admissionregistration.ValidatingAdmissionPolicyBindings(),
+		admissionregistration.ValidatingAdmissionPolicies(d.Policies),
+		admissionregistration.ValidatingAdmissionPolicyBindings(d.Policies),
 		admissionregistration.ValidatingWebhookConfigurations(),
 		apiextensions.CustomResourceDefinitions(),
 		scheduling.PriorityClasses(),

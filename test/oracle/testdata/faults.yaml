@@ -3,8 +3,6 @@
 objects:
 - difference: 'TestObjects/(device|resource)\w+\.v1\.resource\.k8s\.io .*'
   reason: most fields of devices are not validated yet, and resource claims and slices are not scheduled
-- difference: 'TestObjects/(validating|mutating)admissionpolic\S+ .* FieldValue\w+ .*(xpression|fieldRef)'
-  reason: the expressions of admission policies are not compiled, because the policies are not enforced yet
 - difference: 'TestObjects/(apiservices|clustertrustbundles)\S+ (create|table) (missing cause|accepted in spite of): FieldValueInvalid metadata\.generateName'
   reason: no generated name can be valid for these kinds; Skiff only reports the name, not generateName
 - difference: 'TestObjects/endpointslices\S+ (update|patch) field \.metadata\.generation'
