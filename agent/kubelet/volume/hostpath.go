@@ -36,9 +36,9 @@ func checkHostPath(h *corev1.HostPathVolumeSource) error {
 		if !exists {
 			return makeFile(h.Path)
 		}
-		return expect(!info.IsDir(), "%s is not a file", h.Path)
+		return expect(info.Mode().IsRegular(), "%s is not a file", h.Path)
 	case corev1.HostPathFile:
-		return expect(exists && !info.IsDir(), "%s is not a file", h.Path)
+		return expect(exists && info.Mode().IsRegular(), "%s is not a file", h.Path)
 	case corev1.HostPathSocket:
 		return expect(exists && info.Mode()&os.ModeSocket != 0, "%s is not a socket file", h.Path)
 	case corev1.HostPathCharDev:

@@ -238,6 +238,8 @@ func TestSetErrors(t *testing.T) {
 		{`projected: {sources: [` + many + `]}`, `the pod's configMap, secret, downwardAPI and projected volumes exceed 64 MiB in total`},
 		{`hostPath: {path: ` + file + `, type: Directory}`, `MountVolume.SetUp failed for volume "v" : hostPath type check failed: ` + file + ` is not a directory`},
 		{`hostPath: {path: /nowhere/at/all, type: Socket}`, `MountVolume.SetUp failed for volume "v" : hostPath type check failed: /nowhere/at/all is not a socket file`},
+		{`hostPath: {path: /dev/null, type: File}`, `hostPath type check failed: /dev/null is not a file`},
+		{`hostPath: {path: /dev/null, type: FileOrCreate}`, `hostPath type check failed: /dev/null is not a file`},
 		{`persistentVolumeClaim: {claimName: pending}`, `error processing PVC ns/pending: PVC is not bound`},
 		{`persistentVolumeClaim: {claimName: lost}`, `error processing PVC ns/lost: PVC is not bound`},
 		{`persistentVolumeClaim: {claimName: none}`, `failed to fetch PVC from API server: persistentvolumeclaims "none" not found`},
