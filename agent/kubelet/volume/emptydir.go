@@ -22,10 +22,11 @@ func (m *Manager) setUpEmptyDir(pod *corev1.Pod, v *corev1.Volume) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
-	medium := v.EmptyDir.Medium
+	medium, mode := v.EmptyDir.Medium, os.FileMode(0o777)
 	switch {
 	case medium == corev1.StorageMediumDefault:
 	case medium == corev1.StorageMediumMemory:
+		mode |= os.ModeSticky // as in upstream; some programs refuse a /tmp without it
 		is, err := m.cfg.Mounter.IsMountPoint(dir)
 		if err != nil {
 			return err
@@ -55,7 +56,7 @@ func (m *Manager) setUpEmptyDir(pod *corev1.Pod, v *corev1.Volume) error {
 		return nil
 	}
 	// The mode of MkdirAll is subject to the umask.
-	if err := os.Chmod(dir, 0o777); err != nil {
+	if err := os.Chmod(dir, mode); err != nil {
 		return err
 	}
 	return setVolumeOwnership(dir, FSGroup(pod), false, policy(pod))
