@@ -68,7 +68,7 @@ func (w *worker) containerStatus(c *corev1.Container, before *corev1.ContainerSt
 	found := 0
 	for i := range w.runtime.containers {
 		inst := &w.runtime.containers[i]
-		if inst.Metadata.GetName() != c.Name || found == 2 {
+		if inst.Metadata.GetName() != c.Name || found == 2 || w.isStarting(inst) {
 			continue
 		}
 		if found == 0 {
@@ -91,6 +91,12 @@ func (w *worker) containerStatus(c *corev1.Container, before *corev1.ContainerSt
 	}
 	w.setWaiting(c, &s, k.init)
 	return s
+}
+
+// isStarting reports whether an instance was created a moment ago, and is being started. As in upstream, it is not
+// part of the status yet: clients take a higher restart count to mean that the container has run again.
+func (w *worker) isStarting(inst *instance) bool {
+	return inst.State == stateCreated && w.op != nil && w.op.name == opStart && w.op.container == inst.Metadata.GetName()
 }
 
 // lastState returns how the previous instance ended, so that this is known after its removal.

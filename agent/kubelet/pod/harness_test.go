@@ -47,8 +47,8 @@ type world struct {
 	events  *eventLog
 	devices *fakeDevices
 	uids    int
-	// stopDelay is how long it takes to stop a sandbox.
-	stopDelay time.Duration
+	// stopDelay is how long it takes to stop a sandbox, startDelay to start a container.
+	stopDelay, startDelay time.Duration
 	// pressure is why only critical pods are admitted, "" if all are.
 	pressure string
 	// refuseStatus makes the API server refuse statuses.
@@ -59,14 +59,19 @@ type world struct {
 	done   chan struct{}
 }
 
-// slowStops takes some time to stop a sandbox.
-type slowStops struct {
+// delayed takes some time to start a container and to stop a sandbox.
+type delayed struct {
 	*fakert.Runtime
-	delay *time.Duration
+	start, stop *time.Duration
 }
 
-func (r slowStops) StopPodSandbox(ctx context.Context, req *runtimeapi.StopPodSandboxRequest) (*runtimeapi.StopPodSandboxResponse, error) {
-	time.Sleep(*r.delay)
+func (r delayed) StartContainer(ctx context.Context, req *runtimeapi.StartContainerRequest) (*runtimeapi.StartContainerResponse, error) {
+	time.Sleep(*r.start)
+	return r.Runtime.StartContainer(ctx, req)
+}
+
+func (r delayed) StopPodSandbox(ctx context.Context, req *runtimeapi.StopPodSandboxRequest) (*runtimeapi.StopPodSandboxResponse, error) {
+	time.Sleep(*r.stop)
 	return r.Runtime.StopPodSandbox(ctx, req)
 }
 
@@ -158,7 +163,7 @@ func (w *world) start() {
 		Services: func(string) ([]*corev1.Service, error) { return nil, nil }, Warn: func(*corev1.Pod, string, string) {}, Log: log,
 	}
 	w.m = NewManager(Config{
-		Client: w.client, Runtime: slowStops{w.rt, &w.stopDelay}, RuntimeName: "fake", Images: image.New(w.rt, w.events, image.Config{}), Node: cnode,
+		Client: w.client, Runtime: delayed{w.rt, &w.startDelay, &w.stopDelay}, RuntimeName: "fake", Images: image.New(w.rt, w.events, image.Config{}), Node: cnode,
 		Volumes:        volume.New(volume.Config{PodsDir: cnode.PodsDir, Objects: source, Tokens: volume.ClientTokens(w.client), Claims: volume.ClientClaims(w.client), Mounter: w.mounter, Drivers: []volume.Driver{fullDriver{}}, Node: cnode, Log: log}),
 		RuntimeClasses: ClientRuntimeClasses(w.client), Objects: source, Devices: w.devices, Events: w.events, GetNode: func() (*corev1.Node, error) { return node, nil }, Log: log,
 		Pressure: func(pod *corev1.Pod) string {

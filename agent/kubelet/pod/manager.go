@@ -86,10 +86,11 @@ type Manager struct {
 	sourcesReady bool
 	shares       int64
 
-	admitting    sync.Mutex
-	durations    *durations
-	evictions    evictions
-	terminations terminations
+	admitting     sync.Mutex
+	durations     *durations
+	evictions     evictions
+	terminations  terminations
+	sandboxStarts sandboxStarts
 }
 
 // NewManager returns a Manager. Call Run to start it.

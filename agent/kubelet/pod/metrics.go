@@ -94,12 +94,13 @@ func (w *worker) operationType(name string) string {
 }
 
 // Describe implements prometheus.Collector.
-func (*Manager) Describe(ch chan<- *prometheus.Desc) {
+func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descPods
 	ch <- descRuns
 	ch <- descEvictions
 	ch <- descTerminations
 	ch <- descVolumes
+	m.sandboxStarts.describe(ch)
 	for _, d := range newDurations().all() {
 		d.Describe(ch)
 	}
@@ -132,6 +133,7 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	}
 	m.evictions.mu.Unlock()
 	m.terminations.collect(ch)
+	m.sandboxStarts.collect(ch)
 	for labels, n := range volumes {
 		ch <- metric.Gauge(descVolumes, float64(n), labels[0], labels[1])
 	}

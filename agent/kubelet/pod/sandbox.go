@@ -96,6 +96,7 @@ func (m *Manager) makeSandbox(ctx context.Context, pod *corev1.Pod, attempt uint
 		return err
 	}
 	_, err = m.cfg.Runtime.RunPodSandbox(ctx, &runtimeapi.RunPodSandboxRequest{Config: cfg, RuntimeHandler: h.name})
+	m.sandboxStarts.add(pod, err)
 	return err
 }
 

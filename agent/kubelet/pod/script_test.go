@@ -155,6 +155,10 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 		var err error
 		w.stopDelay, err = time.ParseDuration(args[1])
 		return fail(err)
+	case "startdelay": // startdelay DURATION: how long it takes to start a container from now on
+		var err error
+		w.startDelay, err = time.ParseDuration(args[1])
+		return fail(err)
 	case "fail": // fail METHOD MESSAGE
 		w.rt.Fail(args[1], fmt.Errorf("%s", strings.Join(args[2:], " ")))
 		return ""
