@@ -44,6 +44,8 @@ type Config struct {
 	// administrator.
 	Labels map[string]string
 	Taints []corev1.Taint
+	// Cloud is for nodes that a cloud controller manager initializes.
+	Cloud CloudConfig
 
 	// ClusterDNS are the addresses of the cluster's DNS servers. ClusterDomain is the cluster's
 	// domain (default "cluster.local").

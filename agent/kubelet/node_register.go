@@ -66,6 +66,7 @@ func (m *nodeStatusManager) tryRegister(ctx context.Context) (*corev1.Node, erro
 		want.Labels = map[string]string{}
 	}
 	maps.Copy(want.Labels, m.defaultLabels())
+	m.annotateForCloud(want)
 	m.warnAboutLabels(have)
 	if equality.Semantic.DeepEqual(have, want) {
 		return have, nil

@@ -60,6 +60,8 @@ func (m *nodeStatusManager) newNode() *corev1.Node {
 		}},
 		Spec: corev1.NodeSpec{Taints: slices.Clone(m.cfg.Taints)},
 	}
+	m.taintForCloud(n)
+	m.annotateForCloud(n)
 	m.setStatus(n)
 	return n
 }
@@ -78,7 +80,9 @@ func (m *nodeStatusManager) defaultLabels() map[string]string {
 // setStatus updates n's status. Conditions that have not changed keep their transition times.
 func (m *nodeStatusManager) setStatus(n *corev1.Node) {
 	s := &n.Status
-	s.Addresses = m.addresses()
+	if !m.cloudHasAddresses(n) {
+		s.Addresses = m.addresses()
+	}
 	known := s.Capacity
 	s.Capacity, s.Allocatable = m.resources.capacity(), m.resources.allocatable()
 	if m.newBox {

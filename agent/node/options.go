@@ -28,6 +28,8 @@ type Options struct {
 	// Labels and Taints are set when the node registers.
 	Labels map[string]string
 	Taints []corev1.Taint
+	// Cloud is for nodes that a cloud controller manager initializes.
+	Cloud kubelet.CloudConfig
 	// VolumeDirs are directories for volumes that storage classes can select, in addition to the one in
 	// the data directory.
 	VolumeDirs []string
@@ -48,7 +50,7 @@ func (o Options) ConfigFor(dataDir, name string, ips []netip.Addr, info clusteri
 		ReservedPorts: ReservedPorts(info.Overlay, portsOf(info.Servers)...),
 		Logger:        slog.Default(),
 		Kubelet: kubelet.Config{
-			NodeName: name, NodeIPs: ips, Labels: o.Labels, Taints: o.Taints, VolumeDirs: o.VolumeDirs,
+			NodeName: name, NodeIPs: ips, Labels: o.Labels, Taints: o.Taints, Cloud: o.Cloud, VolumeDirs: o.VolumeDirs,
 			ClusterDNS: info.PodDNS, ClusterDomain: info.ClusterDomain, DataDir: dataDir, Port: kubelet.DefaultPort,
 			LeaseDuration: info.NodeMonitorGracePeriod, Options: o.Kubelet, TLS: o.TLS,
 		},

@@ -113,6 +113,7 @@ func nodeFlags() []cli.Flag {
 		stringFlag("mtu", "", "MTU of the pod network, in bytes (default: what fits the node's interface)"),
 		listFlag("node-label", "label to register the node with, KEY=VALUE"),
 		listFlag("node-taint", "taint to register the node with, KEY=VALUE:EFFECT"),
+		stringFlag("cloud-provider", "", "external, if a cloud controller manager initializes this node and sets its addresses (default: none)"),
 		listFlag("volume-dir", "directory for volumes on another disk, which storage classes can select"),
 	}, kubeletFlags())
 }

@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"skiff/agent/kubelet"
 	"skiff/agent/node"
 	"skiff/internal/tlsconfig"
 	"skiff/proxy/overlay"
@@ -231,9 +232,18 @@ func (p *parser) node() node.Options {
 		MTU:                      p.mtu(),
 		Labels:                   p.labels("node-label"),
 		Taints:                   p.taints("node-taint"),
+		Cloud:                    p.cloud(),
 		VolumeDirs:               p.directories("volume-dir"),
 		Kubelet:                  p.kubelet(),
 	}
+}
+
+func (p *parser) cloud() kubelet.CloudConfig {
+	provider := p.String("cloud-provider")
+	if provider != "" && provider != "external" {
+		p.badf("cloud-provider", "unknown provider %q; use external, and install the cloud's controller manager", provider)
+	}
+	return kubelet.CloudConfig{External: provider == "external", ProvidedIPs: len(p.list("node-ip")) > 0}
 }
 
 // directories returns the flag's values, which must be absolute paths.

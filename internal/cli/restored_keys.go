@@ -35,7 +35,7 @@ var restoredKeys = map[string]restoring{
 	// The box takes over the name of the other one, and the names and addresses at which clients know it.
 	"node-name": keep, "tls-san": keep, "https-port": keep,
 	// These are checked at the start, or fit any box.
-	"mtu": keep, "node-label": keep, "node-taint": keep, "containerd-socket": keep, "write-kubeconfig": keep, "audit-log-path": keep, "disable-agent": keep, "disable": keep,
+	"mtu": keep, "node-label": keep, "node-taint": keep, "cloud-provider": keep, "containerd-socket": keep, "write-kubeconfig": keep, "audit-log-path": keep, "disable-agent": keep, "disable": keep,
 
 	"cluster-cidr": keep, "service-cidr": keep, "external-ip-cidr": keep, "cluster-dns": keep, "cluster-domain": keep, "overlay": keep,
 	"node-monitor-grace-period": keep, "default-not-ready-toleration-seconds": keep, "default-unreachable-toleration-seconds": keep,

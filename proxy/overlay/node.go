@@ -31,10 +31,8 @@ func nodeOf(o *corev1.Node) Node {
 	if key, err := wgtypes.ParseKey(o.Annotations[KeyAnnotation]); err == nil {
 		n.PublicKey = key.String()
 	}
-	for _, a := range o.Status.Addresses {
-		if addr, err := netip.ParseAddr(a.Address); err == nil && a.Type == corev1.NodeInternalIP && !addr.IsLoopback() {
-			n.Addresses = append(n.Addresses, addr.Unmap())
-		}
+	if n.Addresses = addressesOf(o, corev1.NodeInternalIP); n.Addresses == nil {
+		n.Addresses = addressesOf(o, corev1.NodeExternalIP) // a machine of a cloud without a private network
 	}
 	blocks := o.Spec.PodCIDRs
 	if len(blocks) == 0 && o.Spec.PodCIDR != "" {
@@ -76,4 +74,13 @@ func (n Node) source(block netip.Prefix) netip.Addr {
 		}
 	}
 	return netip.Addr{}
+}
+
+func addressesOf(o *corev1.Node, kind corev1.NodeAddressType) (all []netip.Addr) {
+	for _, a := range o.Status.Addresses {
+		if addr, err := netip.ParseAddr(a.Address); err == nil && a.Type == kind && !addr.IsLoopback() {
+			all = append(all, addr.Unmap())
+		}
+	}
+	return all
 }
