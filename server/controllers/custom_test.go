@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,6 +44,8 @@ type custom struct {
 	mu sync.Mutex
 	// watched is set if there has been a watch of widgets.
 	watched bool
+	// onDiscovery is called once, before the next request for the list of groups.
+	onDiscovery atomic.Pointer[func()]
 }
 
 const (
@@ -73,6 +76,11 @@ func withWidgets(t *testing.T, test func(*custom)) {
 			c.mu.Lock()
 			c.watched = c.watched || strings.HasSuffix(r.URL.Path, "/widgets") && r.URL.Query().Has("watch")
 			c.mu.Unlock()
+			if r.URL.Path == "/apis" {
+				if f := c.onDiscovery.Swap(nil); f != nil {
+					(*f)()
+				}
+			}
 			srv.ServeHTTP(w, r)
 		}), &user.DefaultInfo{Name: "test", Groups: []string{user.SystemPrivilegedGroup}})
 		c.client = kubernetes.NewForConfigOrDie(cfg)
@@ -154,7 +162,12 @@ func widget(meta string) string {
 
 func TestUnusedResourceIsNotWatched(t *testing.T) {
 	withWidgets(t, func(c *custom) {
-		c.expect(widgetsV1, `"items":[]`)
+		c.onDiscovery.Store(new(func() {
+			_, _ = c.do("POST", definitions, `{metadata: {name: widgets.late.example},
+spec: {group: late.example, scope: Cluster, names: {plural: widgets, kind: Widget}, `+versions("stored", "off")+`}}`)
+			time.Sleep(time.Millisecond)
+		}))
+		c.expect("/apis/late.example/v1/widgets", `"items":[]`)
 		c.mu.Lock()
 		watched := c.watched
 		c.mu.Unlock()

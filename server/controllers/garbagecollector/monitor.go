@@ -133,6 +133,7 @@ func (c *collector) discover(ctx context.Context, wg *sync.WaitGroup, enqueue re
 			resources[r.gvr] = r
 		}
 	})
+	c.Usage.Poll(ctx) // for resources that were defined during the discovery
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil { // resources that could not be discovered may still exist

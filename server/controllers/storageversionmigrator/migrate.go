@@ -24,6 +24,8 @@ const (
 	chunkSize     = 500
 )
 
+var errNotServedYet = errors.New("the resource is not served yet")
+
 // permanentError makes a migration fail. Other errors are retried.
 type permanentError struct{ error }
 
@@ -60,7 +62,7 @@ func (r *reconciler) migrate(ctx context.Context, m *migration) error {
 
 // discover returns the preferred version of the migration's resource.
 func (r *reconciler) discover(m *migration) (schema.GroupVersionResource, error) {
-	lists, err := r.client.Discovery().ServerPreferredResources()
+	lists, _ := r.client.Discovery().ServerPreferredResources() // the groups that fail are not listed
 	for _, list := range lists {
 		gv, _ := schema.ParseGroupVersion(list.GroupVersion)
 		for _, resource := range list.APIResources {
@@ -76,7 +78,7 @@ func (r *reconciler) discover(m *migration) (schema.GroupVersionResource, error)
 		}
 	}
 	if time.Since(m.CreationTimestamp.Time) < discoveryTime {
-		return schema.GroupVersionResource{}, errors.Join(fmt.Errorf("the resource %s is not served yet", resourceOf(m)), err)
+		return schema.GroupVersionResource{}, errNotServedYet
 	}
 	return schema.GroupVersionResource{}, permanentError{errors.New("resource does not exist in discovery")}
 }

@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	svmv1 "k8s.io/api/storagemigration/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -74,6 +75,8 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 		var failure permanentError
 		if err := r.migrate(ctx, m); errors.As(err, &failure) {
 			set(m, svmv1.MigrationFailed, metav1.ConditionTrue, "StorageVersionMigrationFailed", failure.message())
+		} else if errors.Is(err, errNotServedYet) {
+			return reconcile.Result{RequeueAfter: 2 * time.Second}, nil
 		} else if err != nil {
 			return reconcile.Result{}, err
 		}
