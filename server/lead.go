@@ -152,6 +152,7 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 		ReservedPorts:            cfg.reservedPorts(),
 		ClusterDNS:               cfg.dnsAddresses(),
 		ClusterInfo:              clusterinfocontroller.Config{Info: l.clusterInfo, Changed: l.infoChanged},
+		DiscoveryChanged:         l.aggregator.DiscoveryChanged(),
 		Aggregation:              l.aggregation(),
 		NodeApproval:             l.nodeApproval(),
 		NodeKeys:                 l.nodeKeys.Informer,

@@ -51,7 +51,8 @@ type Config struct {
 // Aggregator implements api.Aggregator. It has no timers and no connections unless an APIService
 // refers to a service.
 type Aggregator struct {
-	cfg Config
+	cfg              Config
+	discoveryChanged chan struct{}
 	// synced is closed when backends reflects the APIServices that existed at the start.
 	synced <-chan struct{}
 	loops  sync.WaitGroup
@@ -64,7 +65,7 @@ type Aggregator struct {
 
 // New returns an Aggregator. The caller must call Close.
 func New(cfg Config) (*Aggregator, error) {
-	a := &Aggregator{cfg: cfg, backends: map[schema.GroupVersion]*backend{}, outages: map[outage]uint64{}}
+	a := &Aggregator{cfg: cfg, discoveryChanged: make(chan struct{}, 1), backends: map[schema.GroupVersion]*backend{}, outages: map[outage]uint64{}}
 	handler, err := cfg.APIServices.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(obj any) { a.set(obj.(*apiregistrationv1.APIService)) },
 		UpdateFunc: func(_, obj any) { a.set(obj.(*apiregistrationv1.APIService)) },
@@ -112,7 +113,7 @@ func (a *Aggregator) set(s *apiregistrationv1.APIService) {
 	}
 	b = newBackend(a.cfg, s)
 	a.backends[gv] = b
-	a.loops.Go(b.run)
+	a.loops.Go(func() { b.run(a.discoveryChanged) })
 }
 
 // remove forgets the server of a group version, and ends the requests to it.
@@ -170,6 +171,10 @@ func (a *Aggregator) Merge(ctx context.Context, docs *discovery.Documents) error
 	docs.Sort(a.priority)
 	return nil
 }
+
+// DiscoveryChanged returns a channel that receives a value when a server has other resources than
+// before, which does not change its APIService. It is for a single receiver.
+func (a *Aggregator) DiscoveryChanged() <-chan struct{} { return a.discoveryChanged }
 
 // priority returns the priorities of a group version, also if its APIService does not exist yet.
 func (a *Aggregator) priority(gv schema.GroupVersion) (group, version int32) {

@@ -2,6 +2,7 @@ package aggregator
 
 import (
 	"context"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -48,9 +49,14 @@ func newBackend(cfg Config, s *apiregistrationv1.APIService) *backend {
 
 func (b *backend) update(s *apiregistrationv1.APIService) {
 	b.service.Store(s)
+	signal(b.changed)
+}
+
+// signal sends a value, unless the receiver has not taken the previous one yet.
+func signal(c chan<- struct{}) {
 	select {
-	case b.changed <- struct{}{}:
-	default: // a download is already pending
+	case c <- struct{}{}:
+	default:
 	}
 }
 
@@ -90,11 +96,11 @@ func (b *backend) disconnect() {
 }
 
 // run keeps the server's documents up to date until the backend is stopped.
-func (b *backend) run() {
+func (b *backend) run(discoveryChanged chan<- struct{}) {
 	defer b.disconnect()
 	for retry := firstRetry; ; {
 		wait := refreshPeriod
-		if err := b.refresh(); err != nil {
+		if err := b.refresh(discoveryChanged); err != nil {
 			b.cfg.Logger.Debug("cannot read the documents of an aggregated API server", "apiservice", b.service.Load().Name, "err", err)
 			b.disconnect()
 			wait, retry = retry, min(2*retry, refreshPeriod)
@@ -112,7 +118,7 @@ func (b *backend) run() {
 }
 
 // refresh downloads the server's documents.
-func (b *backend) refresh() error {
+func (b *backend) refresh(discoveryChanged chan<- struct{}) error {
 	var resources []apidiscoveryv2.APIResourceDiscovery
 	c, err := b.connect()
 	if err == nil {
@@ -122,6 +128,8 @@ func (b *backend) refresh() error {
 		b.resources.Store(nil)
 		return err
 	}
-	b.resources.Store(&resources)
+	if old := b.resources.Swap(&resources); old == nil || !reflect.DeepEqual(*old, resources) {
+		signal(discoveryChanged)
+	}
 	return b.refreshOpenAPI(c)
 }

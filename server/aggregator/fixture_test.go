@@ -20,6 +20,7 @@ import (
 
 	"google.golang.org/grpc/test/bufconn"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
@@ -66,6 +67,14 @@ type cluster struct {
 	frontProxy atomic.Pointer[tls.Certificate]
 	// services are the listeners of the aggregated servers, by the name of their service.
 	services sync.Map
+	// requested has the method of the controllers' last request for each path.
+	requested sync.Map
+}
+
+func TestMain(m *testing.M) {
+	// The default handlers sleep until the real time of the last error, which is decades in virtual time.
+	utilruntime.ErrorHandlers = nil
+	m.Run()
 }
 
 func must[T any](v T, err error) T {
@@ -110,8 +119,10 @@ func run(t *testing.T, test func(*cluster), more ...func(*cluster) reconcile.Con
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{T: t, pki: must(pki.Open(pki.Config{Dir: t.TempDir()})), listener: bufconn.Listen(64 << 10), log: slog.New(slog.DiscardHandler)}
 	c.frontProxy.Store(must(must(c.pki.Certificate(pki.FrontProxyClient())).Get()))
-	own := apiclient.InProcess(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { c.api.ServeHTTP(w, r) }),
-		&user.DefaultInfo{Name: "controller", Groups: []string{user.SystemPrivilegedGroup}})
+	own := apiclient.InProcess(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c.requested.Store(r.URL.Path, r.Method)
+		c.api.ServeHTTP(w, r)
+	}), &user.DefaultInfo{Name: "controller", Groups: []string{user.SystemPrivilegedGroup}})
 	c.client, c.metadata, c.apiServices = must(kubernetes.NewForConfig(own)), must(metadata.NewForConfig(own)), must(apiservices.New(own))
 	c.informers = informers.New(c.client, informers.Options{Informers: []informers.Informer{c.apiServices.Informer}})
 	c.aggregator = must(aggregator.New(aggregator.Config{

@@ -36,9 +36,13 @@ type ProxyOptions struct {
 	InProcess bool
 }
 
-// discoveryTimeout bounds requests for the discovery document of an aggregated API server, as in
-// upstream. Some clients read those of all groups before they do anything else.
-const discoveryTimeout = 5 * time.Second
+const (
+	// discoveryTimeout bounds requests for the discovery document of an aggregated API server, as in
+	// upstream. Some clients read those of all groups before they do anything else.
+	discoveryTimeout = 5 * time.Second
+	// controllerTimeout bounds the requests of controllers, whose workers have other objects to look after.
+	controllerTimeout = 15 * time.Second
+)
 
 // findProxy looks up the aggregated API server for the request, if there is one.
 func (c *call) findProxy() (err error) {
@@ -89,6 +93,9 @@ func (c *call) delegate() error {
 func (c *call) proxyContext() (context.Context, context.CancelFunc) {
 	if !c.info.IsResourceRequest {
 		return context.WithTimeout(c.ctx, discoveryTimeout)
+	}
+	if !c.remote && !c.long {
+		return context.WithTimeout(c.ctx, controllerTimeout)
 	}
 	ctx, cancel := context.WithCancel(c.ctx)
 	if c.info.Verb == "watch" {

@@ -121,6 +121,8 @@ type Deps struct {
 	LocalVolumes localvolume.Nodes
 	// APIServer configures the endpoints of the service default/kubernetes.
 	APIServer kubernetesservice.Config
+	// DiscoveryChanged, if not nil, receives a value when an aggregated API server has other resources.
+	DiscoveryChanged <-chan struct{}
 	// Aggregation is nil if the API server ignores APIServices.
 	Aggregation *Aggregation
 }
@@ -203,7 +205,8 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		namespace.New(d.Client, d.Metadata, d.Informers, d.Clock),
 		garbagecollector.New(garbagecollector.Config{
 			Discovery: d.Client.Discovery(), Metadata: d.Metadata, Shared: sharedInformers(d.Informers), Usage: d.CustomResources,
-			Events: ev("garbage-collector-controller"), Clock: d.Clock, Logger: d.Logger,
+			DiscoveryChanged: d.DiscoveryChanged,
+			Events:           ev("garbage-collector-controller"), Clock: d.Clock, Logger: d.Logger,
 		}),
 	}
 	list = append(list, flowschema.New(d.Client, d.Informers, d.Clock)...)

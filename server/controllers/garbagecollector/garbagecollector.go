@@ -37,7 +37,9 @@ import (
 // Config contains the collector's dependencies.
 type Config struct {
 	Discovery discovery.DiscoveryInterface
-	Metadata  metadata.Interface
+	// DiscoveryChanged, if not nil, receives a value when an aggregated API server has other resources.
+	DiscoveryChanged <-chan struct{}
+	Metadata         metadata.Interface
 	// Shared contains the process's shared informers by resource.
 	Shared map[schema.GroupVersionResource]cache.SharedIndexInformer
 	// Usage may be nil. Then all custom resources are monitored.
@@ -90,9 +92,8 @@ type collector struct {
 	// kinds maps the kinds of all served versions to their resources.
 	kinds map[schema.GroupVersionKind]resource
 	// resources contains the preferred version of each resource.
-	resources  map[schema.GroupVersionResource]resource
-	monitors   map[schema.GroupVersionResource]*monitor
-	discovered time.Time
+	resources map[schema.GroupVersionResource]resource
+	monitors  map[schema.GroupVersionResource]*monitor
 	// firsts is the result of Usage.Poll that the monitors are based on.
 	firsts int64
 	// rediscover receives a value if resources have changed, used if firsts is out of date.
@@ -119,7 +120,7 @@ func (c *collector) changed(gvr schema.GroupVersionResource, old, new metav1.Obj
 		c.graph.remove(old.GetUID(), enqueue)
 		old = nil
 	}
-	if new == nil {
+	if new == nil || !reconcile.IsAddressable(new.GetNamespace(), new.GetName()) {
 		return
 	}
 	if old == nil {
@@ -149,6 +150,8 @@ func (c *collector) run(ctx context.Context, enqueue reconcile.Enqueue) error {
 			return nil
 		case <-wake:
 		case <-c.used:
+		case <-c.DiscoveryChanged:
+			signal(c.rediscover)
 		case <-c.rediscover:
 			// Definitions come in large numbers. They must not postpone the discovery forever.
 			if !soon {

@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
@@ -30,6 +31,7 @@ type monitor struct {
 	res     resource
 	enqueue func(string)
 	cancel  context.CancelFunc
+	started time.Time
 	synced  atomic.Bool
 }
 
@@ -137,19 +139,20 @@ func (c *collector) discover(ctx context.Context, wg *sync.WaitGroup, enqueue re
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil { // resources that could not be discovered may still exist
+		failed, partial := discovery.GroupDiscoveryFailedErrorGroups(err)
 		for k, r := range c.kinds {
-			if _, ok := kinds[k]; !ok {
+			if _, ok := kinds[k]; !ok && (!partial || failed[k.GroupVersion()] != nil) {
 				kinds[k] = r
 			}
 		}
 		for g, r := range c.resources {
-			if _, ok := resources[g]; !ok {
+			if _, ok := resources[g]; !ok && (!partial || failed[g.GroupVersion()] != nil) {
 				resources[g] = r
 			}
 		}
 	}
 	news := !maps.Equal(kinds, c.kinds)
-	c.kinds, c.resources, c.discovered, c.firsts = kinds, resources, c.Clock.Now(), firsts
+	c.kinds, c.resources, c.firsts = kinds, resources, firsts
 	c.updateMonitors(ctx, wg, enqueue)
 	if news { // owners of previously unknown kinds may now be found
 		c.graph.each(func(key string) { enqueue(key, 0) })
@@ -170,7 +173,7 @@ func (c *collector) updateMonitors(ctx context.Context, wg *sync.WaitGroup, enqu
 			continue
 		}
 		mctx, cancel := context.WithCancel(ctx)
-		m := &monitor{c: c, res: r, cancel: cancel, enqueue: func(key string) { enqueue(key, 0) }}
+		m := &monitor{c: c, res: r, cancel: cancel, started: c.Clock.Now(), enqueue: func(key string) { enqueue(key, 0) }}
 		c.monitors[gvr] = m
 		wg.Go(func() {
 			defer cancel()

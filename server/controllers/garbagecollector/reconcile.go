@@ -64,11 +64,8 @@ func (c *collector) hasSynced(ctx context.Context) bool {
 		signal(c.used)
 		return false
 	}
-	if c.Clock.Since(c.discovered) > syncTimeout {
-		return true
-	}
 	for _, m := range c.monitors {
-		if !m.synced.Load() {
+		if !m.synced.Load() && c.Clock.Since(m.started) <= syncTimeout {
 			return false
 		}
 	}
@@ -259,6 +256,9 @@ func (c *collector) owner(ctx context.Context, n *node, r metav1.OwnerReference)
 	client := metadata.ResourceInterface(c.Metadata.Resource(res.gvr))
 	if res.namespaced {
 		client = c.Metadata.Resource(res.gvr).Namespace(n.namespace)
+	}
+	if !reconcile.IsAddressable(n.namespace, r.Name) {
+		return nil, nil // no object has such a name
 	}
 	o, err := client.Get(ctx, r.Name, metav1.GetOptions{})
 	switch {

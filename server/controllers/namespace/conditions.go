@@ -24,8 +24,6 @@ type findings struct {
 	wait time.Duration
 }
 
-func (f *findings) errs() []error { return append([]error{f.discovery, f.parsing}, f.content...) }
-
 // report updates the conditions if they changed.
 func (r *reconciler) report(ctx context.Context, ns *corev1.Namespace, f *findings) error {
 	changed := false

@@ -82,8 +82,11 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	if err := r.report(ctx, ns, rep); err != nil {
 		return reconcile.Result{}, reconcile.IgnoreNotFound(err)
 	}
-	if err := errors.Join(rep.errs()...); err != nil {
+	if err := errors.Join(append(rep.content, rep.parsing)...); err != nil {
 		return reconcile.Result{}, fmt.Errorf("delete the content of namespace %s: %w", key, err)
+	}
+	if rep.discovery != nil && rep.wait == 0 { // the condition has the error
+		rep.wait = discoveryWait
 	}
 	if rep.wait > 0 {
 		return reconcile.Result{RequeueAfter: rep.wait}, nil
@@ -159,6 +162,10 @@ func verbsOf(lists []*metav1.APIResourceList) map[schema.GroupVersionResource]ma
 	return out
 }
 
+// discoveryWait is the interval for checking whether an aggregated API server is back. A growing
+// backoff would keep namespaces for minutes after that.
+const discoveryWait = 10 * time.Second
+
 // finalizerWait is the interval for checking objects with finalizers.
 const finalizerWait = 5 * time.Second
 
@@ -181,6 +188,9 @@ func (r *reconciler) deleteAllContentOf(ctx context.Context, ns *corev1.Namespac
 		err = c.DeleteCollection(ctx, opts, metav1.ListOptions{})
 	} else {
 		for i := range before.Items {
+			if !reconcile.IsAddressable(ns.Name, before.Items[i].Name) {
+				continue // it is reported as remaining
+			}
 			if derr := c.Delete(ctx, before.Items[i].Name, opts); derr != nil && !apierrors.IsNotFound(derr) {
 				err = derr
 			}
