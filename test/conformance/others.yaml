@@ -31,7 +31,6 @@ leftOut:
   - {name: "needs SSH", specs: '\[Disruptive\]'}
   - {name: "needs the journal of systemd", specs: '\[Feature:NodeLogQuery\]'}
   - {name: "features that are off by default", specs: '\[Feature:OffByDefault\]|\[Alpha\]'}
-  - {name: "snapshots need custom resources", specs: '[Ss]napshot'}
   - {name: "not implemented", specs: '\[DRA\]|DynamicResourceAllocation|InPlace'}
 
 # Why specs fail or skip themselves.

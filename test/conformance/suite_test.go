@@ -43,6 +43,9 @@ func TestSuite(t *testing.T) {
 	}
 	dir := emptyDir(t, *out)
 	server := newCluster(t)
+	if *others {
+		startSnapshotController(t, server, dir)
+	}
 	if err := run(server, dir, labels, left(t)); err != nil {
 		t.Logf("the suite failed: %v", err) // expected if a spec fails
 	}
@@ -148,6 +151,28 @@ func newCluster(t *testing.T) *host.Host {
 		h.Import(archive)
 	}
 	return server
+}
+
+// startSnapshotController installs what distributions add for snapshots of CSI volumes: their definitions, and the
+// controller, which runs until the end of the test.
+func startSnapshotController(t *testing.T, server *host.Host, dir string) {
+	t.Helper()
+	csi, err := filepath.Abs(filepath.Join(*programs, "csi"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server.Kubectl("apply", "--server-side", "-k", filepath.Join(csi, "snapshot-definitions"))
+	log, err := os.Create(filepath.Join(dir, "snapshot-controller.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	cmd := server.Command(t.Context(), filepath.Join(csi, "snapshot-controller"), "--kubeconfig", server.Kubeconfig)
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // killed with the test's context
 }
 
 // run runs ginkgo on the server's host until all specs have ended, or until the timeout.

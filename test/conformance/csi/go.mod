@@ -7,6 +7,7 @@ tool (
 	github.com/kubernetes-csi/external-provisioner/v6/cmd/csi-provisioner
 	github.com/kubernetes-csi/external-resizer/v2/cmd/csi-resizer
 	github.com/kubernetes-csi/external-snapshotter/v8/cmd/csi-snapshotter
+	github.com/kubernetes-csi/external-snapshotter/v8/cmd/snapshot-controller
 	github.com/kubernetes-csi/livenessprobe/cmd/livenessprobe
 	github.com/kubernetes-csi/node-driver-registrar/cmd/csi-node-driver-registrar
 )
