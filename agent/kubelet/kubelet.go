@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/container"
@@ -23,7 +24,9 @@ import (
 	"skiff/agent/kubelet/logs"
 	"skiff/agent/kubelet/objects"
 	"skiff/agent/kubelet/pod"
+	"skiff/agent/kubelet/podcertificate"
 	"skiff/agent/kubelet/rootdir"
+	"skiff/agent/kubelet/trustbundle"
 	"skiff/agent/kubelet/userns"
 	"skiff/agent/kubelet/volume"
 	"skiff/agent/kubelet/volume/csi"
@@ -58,6 +61,8 @@ type Kubelet struct {
 	users        *userns.Allocator
 	imageManager *image.Manager
 	objects      objects.Source
+	trustBundles *trustbundle.Manager
+	certificates *podcertificate.Manager
 	volumes      *volume.Manager
 	localVolumes *localvolume.Manager
 	pods         *pod.Manager
@@ -187,6 +192,8 @@ func (k *Kubelet) Run(ctx context.Context) error {
 	k.localVolumes.Close()
 	k.iscsiSessions.Close()
 	k.objects.Close()
+	k.trustBundles.Close()
+	k.certificates.Close()
 	return err
 }
 
@@ -229,9 +236,12 @@ func (k *Kubelet) makeManagers() {
 		tokens, claims, classes = offline.Tokens(tokens), offline.Claims(claims), offline.RuntimeClasses(classes)
 	}
 	k.makePlugins(tokens)
+	changed := func(uid types.UID) { k.pods.ConfigChanged(uid) }
+	k.trustBundles = trustbundle.New(k.deps.Client, changed)
+	k.certificates = podcertificate.New(podcertificate.Config{Client: k.deps.Client, Node: k.node.get, Changed: changed, Warn: node.Warn, Log: k.log})
 	k.volumes = volume.New(volume.Config{
 		PodsDir: k.podsDir(), Objects: k.objects, Tokens: tokens, Claims: claims, HostPath: k.rootDir.Locate,
-		Mounter: volume.HostMounter{}, Node: node, Log: k.log,
+		Mounter: volume.HostMounter{}, Node: node, Log: k.log, TrustBundles: k.trustBundles, PodCertificates: k.certificates,
 		Drivers: []volume.Driver{nfs.New(), k.iscsi, k.csi}, NodeLabels: k.node.labels,
 	})
 	k.localVolumes = localvolume.New(localvolume.Config{

@@ -53,6 +53,7 @@ type Factory interface {
 	CertificateSigningRequests() certificates.CertificateSigningRequestInformer
 	ClusterRoleBindings() rbac.ClusterRoleBindingInformer
 	ClusterRoles() rbac.ClusterRoleInformer
+	ClusterTrustBundles() certificates.ClusterTrustBundleInformer
 	ConfigMaps() core.ConfigMapInformer
 	ControllerRevisions() apps.ControllerRevisionInformer
 	CronJobs() batch.CronJobInformer

@@ -89,7 +89,11 @@ func (f *factory) ClusterRoleBindings() rbac.ClusterRoleBindingInformer {
 	return f.rbac().ClusterRoleBindings()
 }
 func (f *factory) ClusterRoles() rbac.ClusterRoleInformer { return f.rbac().ClusterRoles() }
-func (f *factory) ConfigMaps() core.ConfigMapInformer     { return f.core().ConfigMaps() }
+func (f *factory) ClusterTrustBundles() certificates.ClusterTrustBundleInformer {
+	return f.certificates().ClusterTrustBundles()
+}
+
+func (f *factory) ConfigMaps() core.ConfigMapInformer { return f.core().ConfigMaps() }
 func (f *factory) ControllerRevisions() apps.ControllerRevisionInformer {
 	return f.apps().ControllerRevisions()
 }

@@ -24,6 +24,7 @@ import (
 	"skiff/server/controllers/clusterauthenticationtrust"
 	"skiff/server/controllers/clusterinfopublisher"
 	"skiff/server/controllers/clusterroleaggregation"
+	"skiff/server/controllers/clustertrustbundlepublisher"
 	"skiff/server/controllers/cronjob"
 	"skiff/server/controllers/csrapproving"
 	"skiff/server/controllers/csrsigning"
@@ -155,6 +156,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		rootcacertpublisher.New(d.Client, d.Informers, d.RootCA),
 		resourcequota.New(d.Client, d.Metadata, d.Informers, d.Clock),
 		validatingadmissionpolicystatus.New(d.Client, d.Informers, d.Clock),
+		clustertrustbundlepublisher.New(d.Client, d.RootCA),
 		clusterroleaggregation.New(d.Client, d.Informers),
 		csrsigning.New(d.Client, d.Informers, d.Clock, d.Certificates),
 		csrapproving.New(d.Client, d.Informers, d.Clock, d.NodeApproval),

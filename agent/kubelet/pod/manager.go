@@ -111,10 +111,15 @@ func NewManager(cfg Config) *Manager {
 	m.probes = probe.New(probe.Config{Exec: executor{cfg.Runtime}, Events: cfg.Events, Log: cfg.Log, Changed: func(uid types.UID) { m.notify(uid, nil) }})
 	cfg.Objects.OnChange(func(pods []types.UID) {
 		for _, uid := range pods {
-			m.notify(uid, func(w *worker) { w.configChanged() })
+			m.ConfigChanged(uid)
 		}
 	})
 	return m
+}
+
+// ConfigChanged reports that something has changed which a pod's volumes or variables are made of.
+func (m *Manager) ConfigChanged(uid types.UID) {
+	m.notify(uid, func(w *worker) { w.configChanged() })
 }
 
 // Run runs the manager until ctx is canceled and all operations have ended. Containers keep

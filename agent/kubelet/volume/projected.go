@@ -23,7 +23,7 @@ const maxContent = 64 << 20
 // setUpProjected writes the content of a configMap, secret, downwardAPI or projected volume. It
 // returns how long the content is valid, 0 if it contains no token.
 func (m *Manager) setUpProjected(ctx context.Context, pod *corev1.Pod, v *corev1.Volume, podIPs []string, room *int) (time.Duration, error) {
-	p := &contentBuilder{m: m, ctx: ctx, pod: pod, podIPs: podIPs, budget: room, files: map[string]file{}}
+	p := &contentBuilder{m: m, ctx: ctx, pod: pod, volume: v, podIPs: podIPs, budget: room, files: map[string]file{}}
 	var err error
 	switch {
 	case v.ConfigMap != nil:
@@ -55,10 +55,11 @@ type contentBuilder struct {
 	m      *Manager
 	ctx    context.Context
 	pod    *corev1.Pod
+	volume *corev1.Volume
 	podIPs []string
 	budget *int
 	files  map[string]file
-	// validFor is the time until a token must be renewed, 0 if there is none.
+	// validFor is the time until the content must be built again, 0 for no limit.
 	validFor time.Duration
 }
 
@@ -163,6 +164,10 @@ func (c *contentBuilder) projected(v *corev1.ProjectedVolumeSource) error {
 			err = c.downward(s.DownwardAPI.Items, mode)
 		case s.ServiceAccountToken != nil:
 			err = c.token(s.ServiceAccountToken, mode)
+		case s.ClusterTrustBundle != nil:
+			err = c.trustBundle(s.ClusterTrustBundle, mode)
+		case s.PodCertificate != nil:
+			err = c.podCertificate(s.PodCertificate, i, mode)
 		default:
 			err = fmt.Errorf("projected volume source %d has an unknown type", i)
 		}
@@ -178,13 +183,22 @@ func (c *contentBuilder) token(t *corev1.ServiceAccountTokenProjection, mode int
 	if err != nil {
 		return err
 	}
-	f := file{data: []byte(text), mode: mode, user: fsUser(c.pod)}
+	c.files[t.Path] = c.privateFile([]byte(text), mode)
+	c.expiresIn(good)
+	return nil
+}
+
+// privateFile returns a file that only the pod's user and group can read, if the pod has any.
+func (c *contentBuilder) privateFile(data []byte, mode int32) file {
+	f := file{data: data, mode: mode, user: fsUser(c.pod)}
 	if f.user != nil || FSGroup(c.pod) != nil {
 		f.mode = 0o600 // setVolumeOwnership adds the group permissions
 	}
-	c.files[t.Path] = f
-	if good > 0 && (c.validFor == 0 || good < c.validFor) {
-		c.validFor = good
+	return f
+}
+
+func (c *contentBuilder) expiresIn(d time.Duration) {
+	if d > 0 && (c.validFor == 0 || d < c.validFor) {
+		c.validFor = d
 	}
-	return nil
 }

@@ -24,6 +24,7 @@ func (m *Manager) TearDown(ctx context.Context, uid types.UID) error {
 	ctx, cancel := context.WithTimeout(ctx, tearDownTimeout)
 	defer cancel()
 	m.tokens.forget(uid)
+	m.forgetCertificates(uid)
 	m.driven.forget(uid)
 	dir := m.dir(uid)
 	if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {

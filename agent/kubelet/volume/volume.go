@@ -37,6 +37,9 @@ type Config struct {
 	Tokens  Tokens
 	Claims  Claims
 	Mounter Mounter
+	// TrustBundles and PodCertificates are only needed for pods with such projections.
+	TrustBundles    TrustBundles
+	PodCertificates PodCertificates
 	// HostPath returns the real path of a hostPath volume. If it is nil, they are the same.
 	HostPath func(path string) (string, error)
 	// Drivers provide the volumes that the package does not support itself.

@@ -1,6 +1,7 @@
 // Package certificates implements the admission plugins for certificate signing requests (CSRs).
 // CertificateApproval and CertificateSigning require permission for the signer.
 // CertificateSubjectRestriction prevents certificates for system:masters.
+// ClusterTrustBundleAttest requires permission for the signer of a trust bundle.
 // CertificateConfigMapRestriction protects the config maps that certificates depend on.
 package certificates
 

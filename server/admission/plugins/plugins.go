@@ -95,6 +95,7 @@ var table = []row{
 	{name: "RuntimeClass", new: func(b *builder) admission.Plugin { return runtimeclass.New(b.live.runtimeClass) }},
 	{name: "CertificateApproval", mode: alwaysOn, new: func(b *builder) admission.Plugin { return certificates.Approval{Authorizer: b.Authorizer} }},
 	{name: "CertificateSigning", mode: alwaysOn, new: func(b *builder) admission.Plugin { return certificates.Signing{Authorizer: b.Authorizer} }},
+	{name: "ClusterTrustBundleAttest", mode: alwaysOn, new: func(b *builder) admission.Plugin { return certificates.Attest{Authorizer: b.Authorizer} }},
 	{name: "CertificateSubjectRestriction", mode: alwaysOn, new: func(*builder) admission.Plugin { return certificates.SubjectRestriction{} }},
 	{name: "CertificateConfigMapRestriction", formerly: "SkiffCertificateRecords", mode: alwaysOn, new: func(b *builder) admission.Plugin {
 		return certificates.ConfigMapRestriction{Authorizer: b.Authorizer}

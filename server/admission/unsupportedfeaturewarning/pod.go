@@ -19,9 +19,6 @@ var volumeTypes = map[string]bool{
 	"persistentVolumeClaim": true, "projected": true, "secret": true,
 }
 
-// projectionTypes are the fields of a projected volume's sources that the kubelet knows.
-var projectionTypes = map[string]bool{"configMap": true, "downwardAPI": true, "secret": true, "serviceAccountToken": true}
-
 // podWarnings returns the warnings for a pod, or for the pod template of a workload.
 func podWarnings(_ context.Context, _ *Plugin, obj runtime.Object) []string {
 	_, spec, err := podsecurity.DefaultPodSpecExtractor{}.ExtractPodSpec(obj)
@@ -57,15 +54,6 @@ func volumeWarnings(v *corev1.Volume, at *field.Path) []string {
 	for _, name := range setFields(v.VolumeSource) {
 		if !volumeTypes[name] {
 			texts = append(texts, fmt.Sprintf("%s: volumes of this type are not supported yet: the pod does not start", at.Child(name)))
-		}
-	}
-	if v.Projected != nil {
-		for i := range v.Projected.Sources {
-			for _, name := range setFields(v.Projected.Sources[i]) {
-				if !projectionTypes[name] {
-					texts = append(texts, fmt.Sprintf("%s: sources of this type are not supported yet: the pod does not start", at.Child("projected", "sources").Index(i).Child(name)))
-				}
-			}
 		}
 	}
 	return texts

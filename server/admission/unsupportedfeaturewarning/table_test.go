@@ -25,7 +25,7 @@ var supported = map[target]string{
 	{"apiregistration.k8s.io", "apiservices", ""}:                             "",
 	{"apps", "controllerrevisions", ""}:                                       "",
 	{"events.k8s.io", "events", ""}:                                           "users read them",
-	{"certificates.k8s.io", "clustertrustbundles", ""}:                        "programs read them; podWarnings covers volumes",
+	{"certificates.k8s.io", "clustertrustbundles", ""}:                        "programs and nodes read them",
 	{"networking.k8s.io", "ingressclasses", ""}:                               "ingress controllers bring them",
 	{"networking.k8s.io", "ipaddresses", ""}:                                  "",
 	{"networking.k8s.io", "servicecidrs", ""}:                                 "",

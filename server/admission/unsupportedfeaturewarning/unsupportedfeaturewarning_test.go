@@ -170,7 +170,6 @@ func TestPodSpecs(t *testing.T) {
 	want := []string{
 		"resourceClaims: dynamic resource allocation is not implemented yet: containers start without the claimed devices",
 		"volumes[1].fc: volumes of this type are not supported yet: the pod does not start",
-		"volumes[2].projected.sources[1].clusterTrustBundle: sources of this type are not supported yet: the pod does not start",
 	}
 	for _, tc := range []struct {
 		resource, path string

@@ -69,7 +69,7 @@ type API struct {
 
 // clusterScoped contains the kinds without a namespace.
 var clusterScoped = []string{
-	"Node", "Namespace", "PersistentVolume", "ClusterRole", "ClusterRoleBinding", "CertificateSigningRequest",
+	"Node", "Namespace", "PersistentVolume", "ClusterRole", "ClusterRoleBinding", "CertificateSigningRequest", "ClusterTrustBundle",
 	"PriorityClass", "StorageClass", "ServiceCIDR", "IPAddress", "RuntimeClass", "IngressClass", "VolumeAttachment",
 	"VolumeAttributesClass", "CSIDriver", "CSINode",
 	"FlowSchema", "PriorityLevelConfiguration", "StorageVersionMigration",

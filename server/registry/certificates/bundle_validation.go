@@ -30,6 +30,9 @@ func validateBundleUpdate(_ context.Context, b, old *certificatesv1.ClusterTrust
 
 func validateBundleNames(b *certificatesv1.ClusterTrustBundle) field.ErrorList {
 	errs := check.Messages(b.Name, podspec.TrustBundleName(b.Spec.SignerName, b.Name, false), field.NewPath("metadata", "name"))
+	if b.GenerateName != "" {
+		errs = append(errs, check.Messages(b.GenerateName, podspec.TrustBundleName(b.Spec.SignerName, b.GenerateName, true), field.NewPath("metadata", "generateName"))...)
+	}
 	if b.Spec.SignerName != "" {
 		errs = append(errs, podspec.SignerName(field.NewPath("spec", "signerName"), b.Spec.SignerName)...)
 	}

@@ -236,6 +236,8 @@ func PodCertificateRequests(d Deps) *registry.Resource {
 			Validate:       registry.Validate(validatePodRequest),
 			ValidateUpdate: registry.ValidateUpdate(validatePodRequestUpdate),
 		},
+		// A node reads the answer at once, and repeats a request that disappears without one.
+		TTL: 15 * time.Minute,
 		Fields: func(o registry.Object) fields.Set {
 			s := &o.(*pcr).Spec
 			return fields.Set{"spec.signerName": s.SignerName, "spec.podName": s.PodName, "spec.nodeName": string(s.NodeName)}
