@@ -58,6 +58,7 @@ import (
 	"skiff/server/registry/core"
 	"skiff/server/registry/metrics"
 	"skiff/server/registry/rbac"
+	"skiff/server/registry/resource"
 	"skiff/server/tunnel"
 	"skiff/store"
 )
@@ -233,6 +234,7 @@ func (cp *controlPlane) makeAPI() error {
 			},
 			RBAC:           rbac.Deps{Rules: rights.RBAC.Resolver(), Authorizer: rights},
 			Certificates:   certificates.Deps{Authorizer: rights},
+			Resource:       resource.Deps{Authorizer: rights, Objects: cp.objects},
 			Authentication: authentication.Deps{Tokens: cp.users, Audiences: issuer.Audiences()},
 			Authorization:  authorization.Deps{Authorizer: rights, Rules: rights},
 			Policies:       admissionregistration.Deps{Authorizer: rights, Resource: cp.policyParams.Resource, Objects: cp.objects},

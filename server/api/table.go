@@ -58,6 +58,9 @@ func (e *endpoint) row(o output, opts tableOptions, s stored) (metav1.TableRow, 
 	} else {
 		row.Cells = []any{obj.GetName(), obj.GetCreationTimestamp().UTC().Format(time.RFC3339)}
 	}
+	if e.res.RowConditions != nil {
+		row.Conditions = e.res.RowConditions(obj)
+	}
 	row.Object.Object, err = e.rowObject(o, opts, s)
 	return row, err
 }
@@ -118,7 +121,7 @@ func (c *call) respondTable(code int, o output, list registry.List, items []stor
 	return c.finishJSON(b, append(buf, "]}\n"...), o)
 }
 
-// appendRow appends a row without conditions. It encodes the row's object directly, because a
+// appendRow appends a row. It encodes the row's object directly, because a
 // RawExtension would encode and then copy it.
 func (e *endpoint) appendRow(dst []byte, o output, opts tableOptions, s stored) ([]byte, error) {
 	row, err := e.row(o, opts, s)
@@ -127,6 +130,11 @@ func (e *endpoint) appendRow(dst []byte, o output, opts tableOptions, s stored) 
 	}
 	if dst, err = appendJSON(append(dst, `{"cells":`...), row.Cells, false); err != nil {
 		return nil, err
+	}
+	if len(row.Conditions) > 0 {
+		if dst, err = appendJSON(append(dst[:len(dst)-1], `,"conditions":`...), row.Conditions, false); err != nil {
+			return nil, err
+		}
 	}
 	dst = append(dst[:len(dst)-1], `,"object":`...)
 	if opts.include == metav1.IncludeMetadata {

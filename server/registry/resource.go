@@ -63,6 +63,8 @@ type Resource struct {
 	// Cells returns the cells of one object, one per column. It also computes relative times
 	// such as ages.
 	Cells func(Object) []any
+	// RowConditions returns the conditions of an object's row. It may be nil.
+	RowConditions func(Object) []metav1.TableRowCondition
 	// Volatile reports whether a power failure may lose the write that replaces old by obj; see
 	// store.Op. old is nil on create.
 	Volatile func(obj, old Object) bool

@@ -32,6 +32,7 @@ import (
 	"skiff/server/registry/certificates"
 	"skiff/server/registry/core"
 	"skiff/server/registry/rbac"
+	"skiff/server/registry/resource"
 	"skiff/store/storetest"
 )
 
@@ -74,8 +75,11 @@ func newSkiff(t *testing.T) http.RoundTripper {
 				ServiceCIDRs: []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}, Token: issuer.Create, Authorizer: rights,
 				Objects: func(gr schema.GroupResource) (registry.Objects, bool) { return srv.Registry().Store(gr) },
 			},
-			RBAC:           rbac.Deps{Rules: rights.RBAC.Resolver(), Authorizer: rights},
-			Certificates:   certificates.Deps{Authorizer: rights},
+			RBAC:         rbac.Deps{Rules: rights.RBAC.Resolver(), Authorizer: rights},
+			Certificates: certificates.Deps{Authorizer: rights},
+			Resource: resource.Deps{
+				Authorizer: rights, Objects: func(gr schema.GroupResource) (registry.Objects, bool) { return srv.Registry().Store(gr) },
+			},
 			Authentication: authentication.Deps{Tokens: users, Audiences: issuer.Audiences()},
 			Authorization:  authorization.Deps{Authorizer: rights, Rules: rights},
 		}),

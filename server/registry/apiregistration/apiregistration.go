@@ -96,8 +96,13 @@ func availability(s *apiregistrationv1.APIService) string {
 func validate(s *apiregistrationv1.APIService) field.ErrorList {
 	spec, fld := &s.Spec, field.NewPath("spec")
 	var errs field.ErrorList
-	if want := spec.Version + "." + spec.Group; s.Name != want {
-		errs = append(errs, field.Invalid(field.NewPath("metadata", "name"), s.Name, fmt.Sprintf("must be `spec.version+\".\"+spec.group`: %q", want)))
+	want := spec.Version + "." + spec.Group
+	text := fmt.Sprintf("must be `spec.version+\".\"+spec.group`: %q", want)
+	if s.GenerateName != "" && s.GenerateName != want {
+		errs = append(errs, field.Invalid(field.NewPath("metadata", "generateName"), s.GenerateName, text))
+	}
+	if s.Name != want {
+		errs = append(errs, field.Invalid(field.NewPath("metadata", "name"), s.Name, text))
 	}
 	if spec.Group == "" && spec.Version != "v1" {
 		errs = append(errs, field.Required(fld.Child("group"), "only v1 may have an empty group and it better be legacy kube"))

@@ -44,6 +44,7 @@ type Deps struct {
 	Authorization  authorization.Deps
 	Metrics        metrics.Deps
 	Policies       admissionregistration.Deps
+	Resource       resource.Deps
 }
 
 // Resources returns the built-in resources, in the order in which discovery lists their groups.
@@ -97,8 +98,8 @@ func Resources(d Deps) []*registry.Resource {
 		discovery.EndpointSlices(),
 		resource.DeviceClasses(),
 		resource.DeviceTaintRules(),
-		resource.ResourceClaims(),
-		resource.ResourceClaimTemplates(),
+		resource.ResourceClaims(d.Resource),
+		resource.ResourceClaimTemplates(d.Resource),
 		resource.ResourceSlices(),
 		flowcontrol.FlowSchemas(),
 		flowcontrol.PriorityLevelConfigurations(),

@@ -46,6 +46,10 @@ func validateVolumeSpec(v *corev1.PersistentVolume, keepValues bool) field.Error
 	if s.VolumeMode != nil {
 		errs = append(errs, podspec.OneOf(fld.Child("volumeMode"), *s.VolumeMode, corev1.PersistentVolumeBlock, corev1.PersistentVolumeFilesystem)...)
 	}
+	return append(errs, volumeAttributesClass(s, fld)...)
+}
+
+func volumeAttributesClass(s *corev1.PersistentVolumeSpec, fld *field.Path) (errs field.ErrorList) {
 	if name := s.VolumeAttributesClassName; name != nil {
 		at := fld.Child("volumeAttributesClassName")
 		if *name == "" {

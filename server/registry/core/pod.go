@@ -55,6 +55,7 @@ func pods(d Deps) *registry.Resource {
 	r.Fields = podFields
 	r.Columns = podColumns()
 	r.Cells = registry.Cells(podCells)
+	r.RowConditions = podRowConditions
 	r.Subresources = append(podUpdates(),
 		registry.Subresource{
 			Name: "binding", Kind: corev1.SchemeGroupVersion.WithKind("Binding"),

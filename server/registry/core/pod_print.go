@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"skiff/server/registry"
 	"skiff/server/registry/podspec"
 	"skiff/server/registry/table"
 )
@@ -42,6 +43,21 @@ func podCells(p *corev1.Pod) []any {
 		p.Name, fmt.Sprintf("%d/%d", s.ready, s.total), s.reason, restarts, table.Since(p.CreationTimestamp),
 		cmp.Or(ip, "<none>"), cmp.Or(p.Spec.NodeName, "<none>"), cmp.Or(p.Status.NominatedNodeName, "<none>"), readinessGates(p),
 	}
+}
+
+// podRowConditions marks the rows of pods that have ended.
+func podRowConditions(obj registry.Object) []metav1.TableRowCondition {
+	var message string
+	phase := obj.(*corev1.Pod).Status.Phase
+	switch phase {
+	case corev1.PodSucceeded:
+		message = "The pod has completed successfully."
+	case corev1.PodFailed:
+		message = "The pod failed."
+	default:
+		return nil
+	}
+	return []metav1.TableRowCondition{{Type: metav1.RowCompleted, Status: metav1.ConditionTrue, Reason: string(phase), Message: message}}
 }
 
 func readinessGates(p *corev1.Pod) string {

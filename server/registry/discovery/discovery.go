@@ -35,10 +35,11 @@ func EndpointSlices() *registry.Resource {
 			Default:       registry.Default(defaultSlice),
 			PrepareCreate: registry.Prepare(func(_ context.Context, s *discoveryv1.EndpointSlice) { dropTopology(s, nil) }),
 			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, s, old *discoveryv1.EndpointSlice) {
-				dropTopology(s, old)
-				if !apiequality.Semantic.DeepEqual(s.Labels, old.Labels) {
+				// A change of the topology counts, although it is dropped.
+				if !apiequality.Semantic.DeepEqual(s.Labels, old.Labels) || !apiequality.Semantic.DeepEqual(s.Endpoints, old.Endpoints) {
 					s.Generation = old.Generation + 1
 				}
+				dropTopology(s, old)
 			}),
 			Generation:               true,
 			Validate:                 registry.Validate(validateSlice),

@@ -237,6 +237,7 @@ func validateLevel(_ context.Context, l *flowcontrolv1.PriorityLevelConfiguratio
 	case flowcontrolv1.PriorityLevelEnablementExempt:
 		if s.Limited != nil {
 			errs = append(errs, field.Forbidden(fld.Child("limited"), "must be nil if the type is not Limited"))
+			errs = append(errs, validateResponseFields(&s.Limited.LimitResponse, fld.Child("limited", "limitResponse"))...)
 		}
 		if e := s.Exempt; e != nil {
 			errs = append(errs, validateShares(e.NominalConcurrencyShares, e.LendablePercent, fld.Child("exempt"))...)
@@ -255,7 +256,7 @@ func validateLevel(_ context.Context, l *flowcontrolv1.PriorityLevelConfiguratio
 		}
 		if s.Limited != nil {
 			errs = append(errs, field.Forbidden(fld.Child("limited"), ""))
-			errs = append(errs, validateLimitResponse(&s.Limited.LimitResponse, fld.Child("limited", "limitResponse"))...)
+			errs = append(errs, validateResponseFields(&s.Limited.LimitResponse, fld.Child("limited", "limitResponse"))...)
 		}
 		errs = append(errs, check.OneOf(s.Type, []flowcontrolv1.PriorityLevelEnablement{flowcontrolv1.PriorityLevelEnablementExempt, flowcontrolv1.PriorityLevelEnablementLimited}, fld.Child("type"))...)
 	}
@@ -294,22 +295,29 @@ func validateLimited(l *flowcontrolv1.LimitedPriorityLevelConfiguration, fld *fi
 }
 
 func validateLimitResponse(r *flowcontrolv1.LimitResponse, path *field.Path) field.ErrorList {
-	var errs field.ErrorList
-	switch r.Type {
-	case flowcontrolv1.LimitResponseTypeReject:
-		if r.Queuing != nil {
-			errs = append(errs, field.Forbidden(path.Child("queuing"), "must be nil if limited.limitResponse.type is not Limited"))
-		}
-	case flowcontrolv1.LimitResponseTypeQueue:
-		if r.Queuing == nil {
-			return append(errs, field.Required(path.Child("queuing"), "must not be empty if limited.limitResponse.type is Limited"))
-		}
+	errs := validateResponseFields(r, path)
+	switch {
+	case r.Type == flowcontrolv1.LimitResponseTypeQueue && r.Queuing != nil:
 		errs = append(errs, validateQueuing(r.Queuing, path.Child("queuing"))...)
-	default:
-		if r.Queuing != nil {
-			errs = append(errs, field.Forbidden(path.Child("queuing"), ""))
-		}
+	case r.Type != "":
 		errs = append(errs, check.OneOf(r.Type, []flowcontrolv1.LimitResponseType{flowcontrolv1.LimitResponseTypeQueue, flowcontrolv1.LimitResponseTypeReject}, path.Child("type"))...)
+	}
+	return errs
+}
+
+// validateResponseFields checks which fields are set. Upstream does that even for the limits of a
+// level that must not have any.
+func validateResponseFields(r *flowcontrolv1.LimitResponse, path *field.Path) (errs field.ErrorList) {
+	switch queues := r.Type == flowcontrolv1.LimitResponseTypeQueue; {
+	case queues && r.Queuing == nil:
+		errs = append(errs, field.Required(path.Child("queuing"), "must not be empty if limited.limitResponse.type is Limited"))
+	case r.Type == flowcontrolv1.LimitResponseTypeReject && r.Queuing != nil:
+		errs = append(errs, field.Forbidden(path.Child("queuing"), "must be nil if limited.limitResponse.type is not Limited"))
+	case !queues && r.Queuing != nil:
+		errs = append(errs, field.Forbidden(path.Child("queuing"), ""))
+	}
+	if r.Type == "" {
+		errs = append(errs, field.Required(path.Child("type"), ""))
 	}
 	return errs
 }

@@ -96,16 +96,16 @@ func defaultTaint(t *resourcev1.DeviceTaint) {
 }
 
 // ResourceClaims returns the resource resourceclaims.
-func ResourceClaims() *registry.Resource {
+func ResourceClaims(d Deps) *registry.Resource {
 	type claim = resourcev1.ResourceClaim
 	return &registry.Resource{
 		Group: Group, Plural: "resourceclaims", Singular: "resourceclaim", Kind: "ResourceClaim", Namespaced: true, ReturnsDeleted: true,
 		Versions: []registry.Version{{Name: "v1", New: registry.New[claim](), NewList: registry.New[resourcev1.ResourceClaimList]()}},
 		Strategy: registry.Strategy{
-			Default:                  registry.Default(func(c *claim) { defaultClaim(&c.Spec) }),
+			Default:                  registry.Default(func(c *claim) { defaultClaim(&c.Spec); defaultClaimStatus(&c.Status) }),
 			PrepareCreate:            registry.Prepare(func(_ context.Context, c *claim) { c.Status = resourcev1.ResourceClaimStatus{} }),
 			PrepareUpdate:            registry.PrepareUpdate(func(_ context.Context, c, old *claim) { c.Status = old.Status }),
-			Validate:                 registry.Validate(validateClaim),
+			Validate:                 registry.Validate(d.validateClaim),
 			ValidateUpdate:           registry.ValidateUpdate(validateClaimUpdate),
 			AllowUnconditionalUpdate: true,
 		},
@@ -116,12 +116,9 @@ func ResourceClaims() *registry.Resource {
 		},
 		Cells: registry.Cells(func(c *claim) []any { return []any{c.Name, claimState(c), table.Since(c.CreationTimestamp)} }),
 		Subresources: []registry.Subresource{{Name: "status", Update: &registry.Strategy{
-			ResetFields: []string{"metadata", "spec"},
-			PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, c, old *claim) {
-				c.Spec = old.Spec
-				metav1.ResetObjectMetaForStatus(&c.ObjectMeta, &old.ObjectMeta)
-			}),
-			ValidateUpdate:           registry.ValidateUpdate(validateClaimStatus),
+			ResetFields:              []string{"metadata", "spec"},
+			PrepareUpdate:            registry.PrepareUpdate(prepareClaimStatus),
+			ValidateUpdate:           registry.ValidateUpdate(d.validateClaimStatus),
 			AllowUnconditionalUpdate: true,
 		}}},
 	}
@@ -144,36 +141,15 @@ func claimState(c *resourcev1.ResourceClaim) string {
 	return strings.Join(states, ",")
 }
 
-func defaultClaim(s *resourcev1.ResourceClaimSpec) {
-	for i := range s.Devices.Requests {
-		r := &s.Devices.Requests[i]
-		if r.Exactly != nil {
-			defaultCount(&r.Exactly.AllocationMode, &r.Exactly.Count)
-		}
-		for k := range r.FirstAvailable {
-			defaultCount(&r.FirstAvailable[k].AllocationMode, &r.FirstAvailable[k].Count)
-		}
-	}
-}
-
-func defaultCount(mode *resourcev1.DeviceAllocationMode, count *int64) {
-	if *mode == "" {
-		*mode = resourcev1.DeviceAllocationModeExactCount
-	}
-	if *mode == resourcev1.DeviceAllocationModeExactCount && *count == 0 {
-		*count = 1
-	}
-}
-
 // ResourceClaimTemplates returns the resource resourceclaimtemplates.
-func ResourceClaimTemplates() *registry.Resource {
+func ResourceClaimTemplates(d Deps) *registry.Resource {
 	type template = resourcev1.ResourceClaimTemplate
 	return &registry.Resource{
 		Group: Group, Plural: "resourceclaimtemplates", Singular: "resourceclaimtemplate", Kind: "ResourceClaimTemplate", Namespaced: true, ReturnsDeleted: true,
 		Versions: []registry.Version{{Name: "v1", New: registry.New[template](), NewList: registry.New[resourcev1.ResourceClaimTemplateList]()}},
 		Strategy: registry.Strategy{
 			Default:                  registry.Default(func(t *template) { defaultClaim(&t.Spec.Spec) }),
-			Validate:                 registry.Validate(validateTemplate),
+			Validate:                 registry.Validate(d.validateTemplate),
 			ValidateUpdate:           registry.ValidateUpdate(validateTemplateUpdate),
 			AllowUnconditionalUpdate: true,
 		},
@@ -189,13 +165,8 @@ func ResourceSlices() *registry.Resource {
 		Group: Group, Plural: "resourceslices", Singular: "resourceslice", Kind: "ResourceSlice", ReturnsDeleted: true,
 		Versions: []registry.Version{{Name: "v1", New: registry.New[slice](), NewList: registry.New[resourcev1.ResourceSliceList]()}},
 		Strategy: registry.Strategy{
-			Default: registry.Default(func(s *slice) {
-				for i := range s.Spec.Devices {
-					for k := range s.Spec.Devices[i].Taints {
-						defaultTaint(&s.Spec.Devices[i].Taints[k])
-					}
-				}
-			}),
+			Default:                  registry.Default(defaultSlice),
+			Warnings:                 sliceWarnings,
 			Generation:               true,
 			Validate:                 registry.Validate(validateSlice),
 			ValidateUpdate:           registry.ValidateUpdate(validateSliceUpdate),

@@ -15,6 +15,7 @@ import (
 
 	"skiff/server/registry"
 	"skiff/server/registry/check"
+	"skiff/server/registry/core"
 	"skiff/server/registry/podspec"
 )
 
@@ -169,6 +170,8 @@ func validateSource(s *storagev1.VolumeAttachmentSource, fld *field.Path) field.
 		return field.ErrorList{field.Required(fld, one)}
 	case inline && named:
 		return field.ErrorList{field.Forbidden(fld, one)}
+	case inline:
+		return core.ValidateInlineVolume(s.InlineVolumeSpec, fld.Child("inlineVolumeSpec"))
 	case named && *s.PersistentVolumeName == "":
 		return field.ErrorList{field.Required(fld.Child("persistentVolumeName"), "must specify non empty persistentVolumeName")}
 	}

@@ -23,4 +23,6 @@ objects:
   reason: upstream's dry runs do not check whether node ports are in their range
 - difference: TestObjects/(validating|mutating)webhookconfigurations\S+ .* webhooks\[\]\.clientConfig\.service\.name(space)?
   reason: upstream reports the name if the namespace is missing
+- difference: TestObjects/replicationcontrollers\S+ (update|patch) warnings
+  reason: upstream warns about the template that is replaced, not about the new one
 scheduling: []

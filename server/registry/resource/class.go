@@ -1,0 +1,64 @@
+package resource
+
+import (
+	"context"
+
+	corev1 "k8s.io/api/core/v1"
+	resourcev1 "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	apiservercel "k8s.io/apiserver/pkg/cel"
+	"k8s.io/apiserver/pkg/cel/environment"
+	dracel "k8s.io/dynamic-resource-allocation/cel"
+
+	"skiff/server/registry/podspec"
+)
+
+func validateClass(ctx context.Context, c *resourcev1.DeviceClass) field.ErrorList {
+	return validateClassUpdate(ctx, c, &resourcev1.DeviceClass{})
+}
+
+func validateClassUpdate(_ context.Context, c, old *resourcev1.DeviceClass) field.ErrorList {
+	v, fld := &validator{}, field.NewPath("spec")
+	v.stored = equality.Semantic.DeepEqual(c.Spec.Selectors, old.Spec.Selectors)
+	v.selectors(c.Spec.Selectors, fld.Child("selectors"))
+	v.stored = equality.Semantic.DeepEqual(c.Spec.Config, old.Spec.Config)
+	list(v, c.Spec.Config, resourcev1.DeviceConfigMaxSize, fld.Child("config"), func(c *resourcev1.DeviceClassConfiguration, at *field.Path) {
+		v.configuration(&c.DeviceConfiguration, at)
+	})
+	if name := c.Spec.ExtendedResourceName; name != nil && !podspec.IsExtendedResource(corev1.ResourceName(*name)) {
+		v.invalid(fld.Child("extendedResourceName"), *name, "must be a valid extended resource name")
+	}
+	return v.errs
+}
+
+func (v *validator) selectors(selectors []resourcev1.DeviceSelector, fld *field.Path) {
+	list(v, selectors, resourcev1.DeviceSelectorsMaxSize, fld, func(s *resourcev1.DeviceSelector, at *field.Path) {
+		switch {
+		case s.CEL == nil:
+			v.add(field.Required(at.Child("cel"), ""))
+		case !v.stored:
+			v.expression(s.CEL.Expression, at.Child("cel", "expression"))
+		}
+	})
+}
+
+// expression compiles a selector. The compiler is created on first use.
+func (v *validator) expression(text string, fld *field.Path) {
+	if len(text) > resourcev1.CELSelectorExpressionMaxLength {
+		v.add(field.TooLong(fld, "", resourcev1.CELSelectorExpressionMaxLength))
+		return
+	}
+	result := dracel.GetCompiler(dracel.Features{EnableConsumableCapacity: true}).CompileCELExpression(text, dracel.Options{EnvType: new(environment.NewExpressions)})
+	switch err := result.Error; {
+	case err == nil && result.MaxCost > resourcev1.CELSelectorExpressionMaxCost:
+		v.add(field.Forbidden(fld, "too complex, exceeds cost limit"))
+	case err == nil:
+	case err.Type == apiservercel.ErrorTypeRequired:
+		v.add(field.Required(fld, err.Detail))
+	case err.Type == apiservercel.ErrorTypeInvalid:
+		v.add(field.Invalid(fld, text, err.Detail))
+	default:
+		v.add(field.InternalError(fld, err))
+	}
+}
