@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skiff/internal/tlsconfig"
+	"skiff/server/registry/builtin"
 )
 
 // APIConfig configures the API server.
@@ -19,6 +20,8 @@ type APIConfig struct {
 	MaxRequests, MaxMutatingRequests int
 	// GoawayChance is the probability that a request makes its client reconnect.
 	GoawayChance float64
+	// RuntimeConfig turns on beta APIs.
+	RuntimeConfig builtin.RuntimeConfig
 }
 
 func (a *APIConfig) validate() (errs []error) {

@@ -142,6 +142,7 @@ func (c *Config) common() []setting {
 		{[]string{"disable-admission-plugins"}, &c.Admission.Disable},
 		{[]string{"admission-control-config-file"}, &c.Admission.configurations},
 		{[]string{"pod-security"}, &c.Admission.PodSecurity},
+		{[]string{"runtime-config"}, &c.API.RuntimeConfig},
 	}
 }
 

@@ -235,6 +235,7 @@ func (cp *controlPlane) makeAPI() error {
 			RBAC:           rbac.Deps{Rules: rights.RBAC.Resolver(), Authorizer: rights},
 			Certificates:   certificates.Deps{Authorizer: rights},
 			Resource:       resource.Deps{Authorizer: rights, Objects: cp.objects},
+			RuntimeConfig:  cfg.API.RuntimeConfig,
 			Authentication: authentication.Deps{Tokens: cp.users, Audiences: issuer.Audiences()},
 			Authorization:  authorization.Deps{Authorizer: rights, Rules: rights},
 			Policies:       admissionregistration.Deps{Authorizer: rights, Resource: cp.policyParams.Resource, Objects: cp.objects},

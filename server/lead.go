@@ -157,6 +157,7 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 		NodeApproval:             l.nodeApproval(),
 		NodeKeys:                 l.nodeKeys.Informer,
 		IsServer:                 l.state.store.IsServer,
+		LeaseCandidates:          cfg.API.RuntimeConfig.LeaseCandidates(),
 		APIServer: kubernetesservice.Config{
 			Addresses: l.endpoints, Changed: l.endpointsChanged,
 			Port: int32(cfg.HTTPSPort), ServiceIP: cfg.apiServiceIPs()[0],

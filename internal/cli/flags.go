@@ -132,6 +132,7 @@ func controlPlaneFlags() []cli.Flag {
 		clusterDNSFlag(),
 		stringFlag("overlay", string(overlay.VXLAN), "network between the pods of different nodes: "+overlay.ModeNames()),
 		stringFlag("cluster-domain", "cluster.local", "domain of the cluster's DNS names"),
+		listFlag("runtime-config", "beta API to turn on, such as coordination.k8s.io/v1beta1=true or api/beta=true"),
 		stringFlag("max-requests-inflight", "400", "maximum number of concurrent requests, together with max-mutating-requests-inflight"),
 		stringFlag("max-mutating-requests-inflight", "200", "see max-requests-inflight; priority levels share the sum of both"),
 		stringFlag("goaway-chance", "0", "fraction of requests after which the client reconnects, so that clients spread over several servers, at most 0.02"),

@@ -40,7 +40,7 @@ var restoredKeys = map[string]restoring{
 	"cluster-cidr": keep, "service-cidr": keep, "external-ip-cidr": keep, "cluster-dns": keep, "cluster-domain": keep, "overlay": keep,
 	"node-monitor-grace-period": keep, "default-not-ready-toleration-seconds": keep, "default-unreachable-toleration-seconds": keep,
 	"tls-min-version": keep, "tls-cipher-suites": keep, "log-level": keep, "log-format": keep, "profiling": keep,
-	"max-requests-inflight": keep, "max-mutating-requests-inflight": keep, "goaway-chance": keep,
+	"max-requests-inflight": keep, "max-mutating-requests-inflight": keep, "goaway-chance": keep, "runtime-config": keep,
 	"max-pods": keep, "kube-reserved": keep, "system-reserved": keep, "allowed-unsafe-sysctls": keep, "cpu-cfs-quota": keep, "container-log-max-size": keep, "container-log-max-files": keep,
 	"eviction-hard": keep, "eviction-soft": keep, "eviction-soft-grace-period": keep, "eviction-minimum-reclaim": keep, "eviction-max-pod-grace-period": keep,
 	"eviction-pressure-transition-period": keep, "image-gc-high-threshold": keep, "image-gc-low-threshold": keep, "image-minimum-gc-age": keep,

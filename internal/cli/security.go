@@ -8,6 +8,7 @@ import (
 	"skiff/server"
 	"skiff/server/authn"
 	"skiff/server/authn/oidc"
+	"skiff/server/registry/builtin"
 )
 
 // authenticationFlags returns the flags for authentication, which have the same names as
@@ -70,6 +71,14 @@ func (p *parser) admission() server.AdmissionConfig {
 		Enable: p.list("enable-admission-plugins"), Disable: p.list("disable-admission-plugins"),
 		File: p.String("admission-control-config-file"), PodSecurity: p.String("pod-security"),
 	}
+}
+
+func (p *parser) runtimeConfig() builtin.RuntimeConfig {
+	c, err := builtin.ParseRuntimeConfig(p.list("runtime-config"))
+	if err != nil {
+		p.badf("runtime-config", "%v", err)
+	}
+	return c
 }
 
 // pairs returns the flag's KEY=VALUE values as a map, nil if there are none.

@@ -138,7 +138,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 		Authorization:  authz.Options{File: c.String("authorization-config")},
 		Admission:      p.admission(),
 		API: server.APIConfig{
-			TLS: p.tls(), Profiling: c.Bool("profiling"), GoawayChance: p.fraction("goaway-chance"),
+			TLS: p.tls(), Profiling: c.Bool("profiling"), GoawayChance: p.fraction("goaway-chance"), RuntimeConfig: p.runtimeConfig(),
 			MaxRequests: p.number("max-requests-inflight"), MaxMutatingRequests: p.number("max-mutating-requests-inflight"),
 		},
 		WriteKubeconfig: c.String(flagWriteKubeconfig),

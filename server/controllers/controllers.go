@@ -40,6 +40,7 @@ import (
 	"skiff/server/controllers/job"
 	"skiff/server/controllers/kubedns"
 	"skiff/server/controllers/kubernetesservice"
+	"skiff/server/controllers/leaderelection"
 	"skiff/server/controllers/localvolume"
 	"skiff/server/controllers/namespace"
 	"skiff/server/controllers/nodeipam"
@@ -120,6 +121,8 @@ type Deps struct {
 	// LocalVolumes sends requests for volumes of the built-in storage class to nodes. It is nil if the class
 	// is disabled.
 	LocalVolumes localvolume.Nodes
+	// LeaseCandidates is set if the API serves them, which turns on coordinated leader election.
+	LeaseCandidates bool
 	// APIServer configures the endpoints of the service default/kubernetes.
 	APIServer kubernetesservice.Config
 	// DiscoveryChanged, if not nil, receives a value when an aggregated API server has other resources.
@@ -218,6 +221,9 @@ func All(d Deps) ([]reconcile.Controller, error) {
 			apiserviceavailability.New(a.APIServices, d.Informers, d.Clock, a.Check),
 			clusterauthenticationtrust.New(d.Client, a.Trust),
 		)
+	}
+	if d.LeaseCandidates {
+		list = append(list, leaderelection.New(d.Client, d.Informers, d.Clock))
 	}
 	if d.LocalVolumes != nil {
 		list = append(list, localvolume.NewClasses(d.Client, d.Informers))

@@ -80,7 +80,7 @@ var clusterScoped = []string{
 var groups = []string{
 	"v1", "apps/v1", "batch/v1", "autoscaling/v2", "discovery.k8s.io/v1", "policy/v1", "coordination.k8s.io/v1",
 	"rbac.authorization.k8s.io/v1", "certificates.k8s.io/v1", "networking.k8s.io/v1", "scheduling.k8s.io/v1", "storage.k8s.io/v1",
-	"flowcontrol.apiserver.k8s.io/v1", "node.k8s.io/v1", "storagemigration.k8s.io/v1", "admissionregistration.k8s.io/v1",
+	"flowcontrol.apiserver.k8s.io/v1", "node.k8s.io/v1", "storagemigration.k8s.io/v1", "admissionregistration.k8s.io/v1", "coordination.k8s.io/v1beta1",
 }
 
 // NewAPI returns an empty API that serves all kinds that controllers use.
@@ -94,7 +94,7 @@ func NewAPI() *API {
 		gv, _ := schema.ParseGroupVersion(g)
 		for kind, typ := range scheme.Scheme.KnownTypes(gv) {
 			_, isList := typ.FieldByName("Items")
-			if _, hasMeta := typ.FieldByName("ObjectMeta"); isList || !hasMeta {
+			if _, hasMeta := typ.FieldByName("ObjectMeta"); isList || !hasMeta || g == "coordination.k8s.io/v1beta1" && kind == "Lease" {
 				continue
 			}
 			gvr, _ := meta.UnsafeGuessKindToResource(gv.WithKind(kind))

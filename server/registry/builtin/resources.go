@@ -1,5 +1,5 @@
 // Package builtin lists all resources that the API server has built in: those of the stable API
-// groups of Kubernetes v1.37.
+// groups of Kubernetes v1.37, and the beta versions that a RuntimeConfig turns on.
 //
 //	resources := builtin.Resources(builtin.Deps{...})
 //
@@ -45,6 +45,8 @@ type Deps struct {
 	Metrics        metrics.Deps
 	Policies       admissionregistration.Deps
 	Resource       resource.Deps
+	// RuntimeConfig selects the beta versions.
+	RuntimeConfig RuntimeConfig
 }
 
 // Resources returns the built-in resources, in the order in which discovery lists their groups.
@@ -62,7 +64,7 @@ func Resources(d Deps) []*registry.Resource {
 	table = append(table, authentication.Resources(d.Authentication)...) // tokenreviews and selfsubjectreviews
 	table = append(table, authorization.Resources(d.Authorization)...)   // subjectaccessreviews and similar reviews
 	table = append(table, metrics.Resources(d.Metrics)...)               // nodes and pods
-	return append(table,
+	table = append(table,
 		autoscaling.HorizontalPodAutoscalers(),
 		batch.CronJobs(),
 		batch.Jobs(),
@@ -93,7 +95,7 @@ func Resources(d Deps) []*registry.Resource {
 		admissionregistration.ValidatingWebhookConfigurations(),
 		apiextensions.CustomResourceDefinitions(),
 		scheduling.PriorityClasses(),
-		coordination.Leases(),
+		coordination.Leases(d.RuntimeConfig.LeaseCandidates()),
 		node.RuntimeClasses(),
 		discovery.EndpointSlices(),
 		resource.DeviceClasses(),
@@ -105,6 +107,7 @@ func Resources(d Deps) []*registry.Resource {
 		flowcontrol.PriorityLevelConfigurations(),
 		storagemigration.StorageVersionMigrations(),
 	)
+	return d.RuntimeConfig.addTo(table)
 }
 
 // find returns the resource with this plural name. It panics if there is none.

@@ -1,5 +1,5 @@
 // Package coordination describes the resources of the API group
-// coordination.k8s.io: leases.
+// coordination.k8s.io: leases and lease candidates.
 package coordination
 
 import (
@@ -16,17 +16,14 @@ import (
 // Group is the API group's name.
 const Group = coordinationv1.GroupName
 
-// Leases returns the resource leases.
-func Leases() *registry.Resource {
-	return &registry.Resource{
+// Leases returns the resource leases. The fields of coordinated leader election are dropped unless
+// coordinated is set.
+func Leases(coordinated bool) *registry.Resource {
+	r := &registry.Resource{
 		Group: Group, Plural: "leases", Singular: "lease", Kind: "Lease", Namespaced: true,
 		Versions: []registry.Version{{Name: "v1", New: registry.New[coordinationv1.Lease](), NewList: registry.New[coordinationv1.LeaseList]()}},
 		Strategy: registry.Strategy{
 			FreeFinalizers: true,
-			PrepareCreate: registry.Prepare(func(_ context.Context, l *coordinationv1.Lease) {
-				l.Spec.Strategy, l.Spec.PreferredHolder = nil, nil
-			}),
-			PrepareUpdate: registry.PrepareUpdate(dropCoordinatedElection),
 			Validate: registry.Validate(func(_ context.Context, l *coordinationv1.Lease) field.ErrorList {
 				return validateSpec(&l.Spec, field.NewPath("spec"))
 			}),
@@ -45,6 +42,11 @@ func Leases() *registry.Resource {
 			return []any{l.Name, ptr.Deref(l.Spec.HolderIdentity, ""), table.Since(l.CreationTimestamp)}
 		}),
 	}
+	if !coordinated {
+		r.Strategy.PrepareCreate = registry.Prepare(func(_ context.Context, l *coordinationv1.Lease) { l.Spec.Strategy, l.Spec.PreferredHolder = nil, nil })
+		r.Strategy.PrepareUpdate = registry.PrepareUpdate(dropCoordinatedElection)
+	}
+	return r
 }
 
 // renewal reports whether a write only renews a lease. Such a write may be lost in a power failure:
@@ -76,6 +78,9 @@ func validateSpec(spec *coordinationv1.LeaseSpec, fld *field.Path) field.ErrorLi
 	}
 	if n := spec.LeaseTransitions; n != nil && *n < 0 {
 		errs = append(errs, field.Invalid(fld.Child("leaseTransitions"), n, "must be greater than or equal to 0"))
+	}
+	if spec.Strategy != nil {
+		errs = append(errs, validateStrategy(*spec.Strategy, fld.Child("strategy"))...)
 	}
 	if ptr.Deref(spec.PreferredHolder, "") != "" && ptr.Deref(spec.Strategy, "") == "" {
 		errs = append(errs, field.Forbidden(fld.Child("preferredHolder"), "may only be specified if `strategy` is defined"))
