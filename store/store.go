@@ -1,8 +1,9 @@
 // Package store defines the API server's interface to the cluster's state: keys with values,
 // revisions, conditional transactions and watches.
 //
-// The implementations are store/mvcc (the state of one replica, in memory) and store/cluster (mvcc,
-// replicated by a Raft log). store/storetest contains the test suite for all implementations.
+// The implementations are store/mvcc (the state of one replica, in memory), store/cluster (mvcc,
+// replicated by a Raft log) and store/etcd (mvcc, replicated by an external etcd).
+// store/storetest contains the test suite for all implementations.
 //
 // # Keys, values and revisions
 //

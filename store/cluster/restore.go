@@ -39,13 +39,16 @@ func (s *Store) Backup(ctx context.Context, w io.Writer) (int64, error) {
 func Seed(dir string, write func(io.Writer) error) error {
 	err := os.MkdirAll(dir, 0o700)
 	if err == nil {
-		err = atomicfile.WriteStream(filepath.Join(dir, seedName), 0o600, write)
+		err = atomicfile.WriteStream(SeedFile(dir), 0o600, write)
 	}
 	if err != nil {
 		return fmt.Errorf("write the state for a new cluster: %w", err)
 	}
 	return nil
 }
+
+// SeedFile returns the path of the file that Seed writes. An external store can begin with it as well.
+func SeedFile(dir string) string { return filepath.Join(dir, seedName) }
 
 // hasSeed reports whether the data directory has a seed.
 func (s *Store) hasSeed() (bool, error) {

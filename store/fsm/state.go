@@ -8,6 +8,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"skiff/store"
 	"skiff/store/mvcc"
 )
 
@@ -39,6 +40,11 @@ func WriteState(w io.Writer, state *mvcc.State, cluster string) (int64, error) {
 // ReadState reads a written state to its end and returns its summary, or an error if any part is
 // damaged.
 func ReadState(r io.Reader) (Summary, error) {
+	return ScanState(r, func(store.Item) error { return nil })
+}
+
+// ScanState is like ReadState, and calls each with the items in the order of their keys.
+func ScanState(r io.Reader, each func(store.Item) error) (Summary, error) {
 	s, err := newReader(r)
 	if err != nil {
 		return Summary{}, fmt.Errorf("read the state: %w", err)
@@ -54,6 +60,9 @@ func ReadState(r io.Reader) (Summary, error) {
 		}
 		if !ok {
 			return sum, nil
+		}
+		if err := each(store.Item{Key: string(key), Value: value[8:], Revision: int64(binary.BigEndian.Uint64(value))}); err != nil {
+			return sum, err
 		}
 		sum.Keys++
 		sum.Bytes += int64(len(value) - 8)
