@@ -14,11 +14,10 @@ import (
 	"skiff/internal/pki"
 	"skiff/server/carotation"
 	"skiff/server/join"
-	"skiff/store/cluster"
 )
 
 // membersOf returns a function that reports for each server of the store whether it is reachable.
-func membersOf(s *cluster.Store) func(context.Context) map[string]bool {
+func membersOf(s datastore) func(context.Context) map[string]bool {
 	return func(ctx context.Context) map[string]bool {
 		members := map[string]bool{}
 		for _, server := range s.Servers(ctx) {

@@ -22,6 +22,7 @@ import (
 	"skiff/server/backup"
 	"skiff/server/encryption"
 	"skiff/server/join"
+	"skiff/store/etcd"
 )
 
 // Config configures a server. The command line, the configuration file and the environment fill it;
@@ -58,6 +59,9 @@ type Config struct {
 	// Recover makes this server the only member of its cluster, after the others were lost for
 	// good.
 	Recover bool
+
+	// Datastore configures an external etcd. Without endpoints, the embedded store is used.
+	Datastore etcd.Options
 
 	// Backup configures backups.
 	Backup backup.Options
@@ -144,6 +148,7 @@ func (c *Config) Validate() error {
 		c.DisableAgent, c.WriteKubeconfig = true, ""
 	}
 	errs = append(errs, node.Validate(c.NodeName, c.NodeIPs)...)
+	errs = append(errs, c.validateDatastore()...)
 	errs = append(errs, c.Backup.Validate(c.DataDir)...)
 	errs = append(errs, c.Encryption.Validate()...)
 	errs = append(errs, c.validateNetwork()...)

@@ -28,7 +28,7 @@ func (c *Config) openDataDir() (*datadir.Dir, error) {
 	if keptErr == nil {
 		keptErr = c.mergeClusterSettings(kept, false)
 	}
-	if err = errors.Join(err, keptErr, c.checkCluster(m), c.checkRanges(m)); err == nil {
+	if err = errors.Join(err, keptErr, c.checkCluster(m), c.checkDatastore(m), c.checkRanges(m)); err == nil {
 		c.NodeName = name
 		err = c.makeExternal(dir)
 	}

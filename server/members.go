@@ -27,7 +27,7 @@ func (cp *controlPlane) admission() membership.Admission {
 // common returns the settings that all servers of the cluster share.
 func (cp *controlPlane) common() join.ServerJoinResponse {
 	return join.ServerJoinResponse{
-		Store: cp.state.store.Cluster(), Cluster: cp.clusterInfo().ConfigMap().Data,
+		Store: cp.state.store.Cluster(), Etcd: cp.cfg.usesEtcd(), Cluster: cp.clusterInfo().ConfigMap().Data,
 		NotReadySeconds: cp.cfg.NodeLoss.NotReady, UnreachableSeconds: cp.cfg.NodeLoss.Unreachable,
 		ExternalIPCIDRs: cp.cfg.ExternalIPCIDRs, Settings: cp.cfg.shared(),
 	}

@@ -23,7 +23,6 @@ import (
 	"skiff/server/join"
 	"skiff/server/membership"
 	"skiff/server/peertls"
-	"skiff/store/cluster"
 )
 
 // Server runs a cluster's control plane and this machine's node.
@@ -130,7 +129,7 @@ func listen(ctx context.Context, cfg Config) (net.Listener, error) {
 // state holds what the control plane is built on.
 type state struct {
 	pki   *pki.PKI
-	store *cluster.Store
+	store datastore
 	// keys encrypt values in the store; nil on a witness.
 	keys *encryption.Keys
 	// token is the join token for agents; nil on a witness.
@@ -173,11 +172,7 @@ func openState(ctx context.Context, cfg Config, dir *datadir.Dir, addrs *address
 		return err
 	})
 	timed("store", func() (err error) {
-		s.store, err = cluster.Open(cluster.Config{
-			Dir: datadir.Store(cfg.DataDir), NodeID: cfg.NodeName, Logger: slog.Default(),
-			Network: s.network, Cluster: joined.Store, Seeds: joined.Servers, Changed: addrs.Notify,
-			Witness: cfg.Witness,
-		})
+		s.store, err = cfg.openDatastore(ctx, s.network, addrs, joined)
 		return err
 	})
 	var key *kek.Key
@@ -230,7 +225,7 @@ func tlsConfig(cert *pki.Certificate, network *peertls.Network) *tls.Config {
 }
 
 // openKeys opens the keys that encrypt values in the store.
-func (c *Config) openKeys(ctx context.Context, s *cluster.Store, key *kek.Key) (*encryption.Keys, error) {
+func (c *Config) openKeys(ctx context.Context, s datastore, key *kek.Key) (*encryption.Keys, error) {
 	return encryption.Open(ctx, encryption.Config{
 		Store: s, Server: c.NodeName, KEK: c.Encryption.KEK(c.DataDir),
 		Resources: c.Encryption.Resources,

@@ -15,6 +15,7 @@ import (
 	"skiff/internal/pki"
 	"skiff/server/carotation"
 	"skiff/server/encryption"
+	"skiff/store/cluster"
 )
 
 // runWitness runs a server that only votes and stores the cluster's log and state, until ctx ends.
@@ -49,7 +50,8 @@ func runWitness(ctx context.Context, cfg Config, addrs *addresses, s *state, lis
 		observer.Step("state of the cluster", time.Since(begin))
 		observer.Ready(Summary{Witness: true, URL: addrs.url(), Healthy: func() error { return answers(s.store) }})
 		memory.ReleaseAfterStart()
-		for s.store.WaitLeaderChange(ctx) == nil {
+		raft := s.store.(*cluster.Store) // Validate allows no other for a witness
+		for raft.WaitLeaderChange(ctx) == nil {
 			memory.ReleaseAfterWork() // the election used code and memory that are idle otherwise
 		}
 		return nil

@@ -62,6 +62,8 @@ func writeServers(w io.Writer, list []membership.Member, now time.Time) error {
 			role = "leader"
 		case s.Voter:
 			role = "voter"
+		case s.External:
+			role = "server"
 		}
 		switch {
 		case s.Reachable:
@@ -69,7 +71,7 @@ func writeServers(w io.Writer, list []membership.Member, now time.Time) error {
 		case !s.LastSeen.IsZero():
 			seen = duration.HumanDuration(now.Sub(s.LastSeen)) + " ago"
 		}
-		if s.Reachable && leads {
+		if s.Reachable && leads && !s.External {
 			behind = strconv.FormatUint(s.Behind, 10)
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", s.ID, s.Address, role, seen, behind)

@@ -79,6 +79,8 @@ func (r *restoredConfig) check(key, value string, joined bool) string {
 	switch kind := restoredKeys[key]; {
 	case kind == joinOnce, joined && strings.HasPrefix(key, "token"):
 		return "only needed to join or to recover a cluster"
+	case kind == otherStore:
+		return "set it again to restore into an etcd that has no cluster"
 	case kind == dataDirectory:
 		return "restored to another directory"
 	case kind == ownAddress && !ownAddresses(value):

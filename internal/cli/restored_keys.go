@@ -10,6 +10,8 @@ const (
 	ownAddress
 	// joinOnce is for what only mattered until the other box had its cluster. It is left out.
 	joinOnce
+	// otherStore is for the etcd of the other box. It is left out, because that may still have the old cluster.
+	otherStore
 	// dataDirectory is replaced by the directory that the backup is restored to.
 	dataDirectory
 	// boxFile is for files, directories and sockets that a backup does not contain. The user learns which
@@ -23,6 +25,8 @@ var restoredKeys = map[string]restoring{
 
 	// The token stays if there is no server: then it is what agents join with.
 	"server": joinOnce, "witness": joinOnce, "recover": joinOnce, "token": keep, "token-file": boxFile,
+
+	"datastore-endpoint": otherStore, "datastore-cafile": otherStore, "datastore-certfile": otherStore, "datastore-keyfile": otherStore,
 
 	"data-dir": dataDirectory,
 

@@ -152,6 +152,8 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 			PassphraseFile: c.String("encryption-passphrase-file"),
 		},
 	}
+	cfg.Datastore.Endpoints, cfg.Datastore.CAFile = p.list("datastore-endpoint"), c.String("datastore-cafile")
+	cfg.Datastore.CertFile, cfg.Datastore.KeyFile = c.String("datastore-certfile"), c.String("datastore-keyfile")
 	if err := checkServerURL(cfg.Server); err != nil {
 		p.badf("server", "%w", err)
 	}

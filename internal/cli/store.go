@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/urfave/cli/v2"
 
+	"skiff/store/etcd"
 	"skiff/store/offline"
 )
 
@@ -33,7 +34,10 @@ func storeDir(c *cli.Context) (string, error) {
 		return "", err
 	}
 	dir, err := dataDir(c)
-	return filepath.Join(dir, "store"), err
+	if dir = filepath.Join(dir, "store"); err == nil && etcd.Owns(dir) {
+		err = errors.New("this server keeps the state in etcd, use etcd's tools")
+	}
+	return dir, err
 }
 
 func inspectStore(c *cli.Context) error {

@@ -33,7 +33,7 @@ const (
 	identitiesPrefix = datadir.PKIDir + "/"
 )
 
-// Store provides the cluster's state. cluster.Store implements it.
+// Store provides the cluster's state. cluster.Store and etcd.Store implement it.
 type Store interface {
 	Cluster() string
 	Backup(ctx context.Context, w io.Writer) (revision int64, err error)

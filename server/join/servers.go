@@ -48,6 +48,8 @@ type ServerJoinResponse struct {
 	// of its servers, host:port.
 	Store   string   `json:"store"`
 	Servers []string `json:"servers"`
+	// Etcd is set if the store is an external etcd. Each server has its own endpoints and credentials.
+	Etcd bool `json:"etcd,omitempty"`
 	// Identities are the files of pki.PKI.Shared.
 	Identities map[string][]byte `json:"identities,omitempty"`
 	// EncryptionKey is the recovery key for the cluster's key-encryption key.

@@ -9,12 +9,11 @@ import (
 	"skiff/internal/version"
 	"skiff/server/encryption"
 	"skiff/server/join"
-	"skiff/store/cluster"
 )
 
 // Admission decides which machines may join as servers.
 type Admission struct {
-	Store *cluster.Store
+	Store Store
 	Keys  *encryption.Keys
 	// NodeIsReady reports whether there is a Ready node of that name.
 	NodeIsReady func(name string) bool

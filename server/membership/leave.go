@@ -23,6 +23,7 @@ import (
 	"skiff/internal/pki"
 	"skiff/server/peertls"
 	"skiff/store/cluster"
+	"skiff/store/etcd"
 	"skiff/store/rpc"
 )
 
@@ -38,7 +39,9 @@ type Leaver struct {
 	running bool
 	pki     *pki.PKI
 	network *peertls.Network
-	peers   *cluster.Client
+	peers   peers
+	// external is set if the state is in etcd.
+	external bool
 	// self is this server as the cluster knows it; others are the other servers. Place sets both.
 	self   Member
 	others []Member
@@ -64,6 +67,10 @@ func NewLeaver(dir string, marker datadir.Marker, running bool) (*Leaver, error)
 	var err error
 	if l.pki, err = pki.Open(pki.Config{Dir: datadir.PKI(dir)}); err != nil {
 		return nil, err
+	}
+	if l.external = etcd.Owns(datadir.Store(dir)); l.external {
+		l.peers = apiPeers{l}
+		return l, nil
 	}
 	l.network = peertls.New(func() string { return "" }) // it does not accept connections
 	if err := l.network.SetIdentity(l.pki, marker.Node); err != nil {
@@ -102,6 +109,9 @@ func (l *Leaver) Place(ctx context.Context) (Place, error) {
 
 // known returns the servers as this one knows them.
 func (l *Leaver) known(ctx context.Context) ([]Member, error) {
+	if l.external {
+		return etcd.ServersIn(datadir.Store(l.dir))
+	}
 	if !l.running {
 		return cluster.ServersIn(datadir.Store(l.dir))
 	}
@@ -164,7 +174,7 @@ func (l *Leaver) Leave(ctx context.Context) (Removal, error) {
 	if !mayPass(err) {
 		return removal, err
 	}
-	if l.running {
+	if l.running || l.external {
 		return l.retry(ctx, err)
 	}
 	// The others may lack a majority because this server is stopped.

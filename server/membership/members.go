@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"skiff/server/adminapi"
-	"skiff/store/cluster"
+	"skiff/store"
 	"skiff/store/rpc"
 )
 
@@ -21,7 +21,14 @@ import (
 const Path = "/skiff/v1/members/"
 
 // Member is a server of the cluster.
-type Member = cluster.Server
+type Member = store.Server
+
+// Store knows the cluster's servers. cluster.Store and etcd.Store implement it.
+type Store interface {
+	Servers(ctx context.Context) []Member
+	// Remove returns rpc.ErrRefused if the cluster needs the server.
+	Remove(ctx context.Context, name string) error
+}
 
 // Removal describes what was removed with a server.
 type Removal struct {
@@ -33,7 +40,7 @@ type Removal struct {
 
 // Members serves Path.
 type Members struct {
-	Store *cluster.Store
+	Store Store
 	// Self is the name of the server that serves Path.
 	Self string
 	// Removed is called after a server was removed, to delete its Node and its other records.

@@ -92,7 +92,7 @@ var access = []string{"internal/apiclient", "internal/clusterinfo", "internal/no
 var rules = []rule{
 	{"", []string{"internal/cli"}, "main only calls the command line"},
 	{"internal", access, "shared packages do not depend on components"},
-	{"internal/cli", append([]string{"internal/cli/...", "internal/release", "server/...", "store/offline", "agent/...", "proxy/...", "runtime/..."}, access...),
+	{"internal/cli", append([]string{"internal/cli/...", "internal/release", "server/...", "store/etcd", "store/offline", "agent/...", "proxy/...", "runtime/..."}, access...),
 		"the command line configures the components and removes what they created, but has no logic of its own"},
 
 	{"scripts", nil, "files for init systems are only embedded"},

@@ -15,17 +15,28 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/server"
+	"skiff/store/etcd"
 )
 
 // store are the controls for etcd. In Skiff, the servers replicate their store over the HTTPS port.
 var store = []control{
-	{"2.1", "certificate of the store", certificateFile("peer.pem")},
-	{"2.2", "clients of the store need a certificate", peersOnly},
-	{"2.3", "no self-signed certificates", certificateFile("peer.pem")},
-	{"2.4", "certificate between servers", certificateFile("peer.pem")},
-	{"2.5", "servers need a certificate for each other", peersOnly},
-	{"2.6", "no self-signed certificates between servers", certificateFile("peer.pem")},
-	{"2.7", "separate authority for the store", ownAuthority},
+	{"2.1", "certificate of the store", unlessEtcd(certificateFile("peer.pem"))},
+	{"2.2", "clients of the store need a certificate", unlessEtcd(peersOnly)},
+	{"2.3", "no self-signed certificates", unlessEtcd(certificateFile("peer.pem"))},
+	{"2.4", "certificate between servers", unlessEtcd(certificateFile("peer.pem"))},
+	{"2.5", "servers need a certificate for each other", unlessEtcd(peersOnly)},
+	{"2.6", "no self-signed certificates between servers", unlessEtcd(certificateFile("peer.pem"))},
+	{"2.7", "separate authority for the store", unlessEtcd(ownAuthority)},
+}
+
+// unlessEtcd makes a control manual if the state is in an external etcd, which this box cannot inspect.
+func unlessEtcd(embedded look) look {
+	return func(ctx context.Context, t *Target) finding {
+		if etcd.Owns(t.in("store")) {
+			return warn("the state is in an external etcd", "check its configuration, and the server's --datastore flags")
+		}
+		return embedded(ctx, t)
+	}
 }
 
 // peersOnly checks that the protocol between servers requires a client certificate.
