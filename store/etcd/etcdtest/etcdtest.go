@@ -31,7 +31,7 @@ func Program(t testing.TB) string {
 	t.Helper()
 	path, err := exec.LookPath(cmp.Or(os.Getenv("ETCD_BINARY"), "etcd"))
 	if err != nil {
-		t.Skipf("no etcd, run scripts/deps: %v", err)
+		t.Skipf("no etcd, set ETCD_BINARY to what scripts/etcd prints: %v", err)
 	}
 	return path
 }
