@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"k8s.io/client-go/util/cert"
 	"sigs.k8s.io/yaml"
 )
 
@@ -76,12 +77,36 @@ func (c *cluster) yaml(t *testing.T, text string) error {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "config.yaml")
 	text = serverKey.ReplaceAllString(strings.ReplaceAll(text, "/etc/skiff/", dir+"/"), "${1}127.0.0.1")
-	for path, content := range map[string]string{file: text, filepath.Join(dir, "token"): exampleToken} {
+	files := map[string]string{file: text, filepath.Join(dir, "token"): exampleToken}
+	if err := addCertificates(files, pemFiles(dir, text)); err != nil {
+		return err
+	}
+	for path, content := range files {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			return err
 		}
 	}
 	return c.check("--config", file)
+}
+
+// pemFiles returns the certificates and keys in dir that a configuration names.
+func pemFiles(dir, config string) []string {
+	return regexp.MustCompile(`(?m)`+regexp.QuoteMeta(dir)+`/[^/\s]+\.(crt|key)$`).FindAllString(config, -1)
+}
+
+// addCertificates adds the same certificate, or its key, for each of the paths.
+func addCertificates(files map[string]string, paths []string) error {
+	if len(paths) == 0 {
+		return nil
+	}
+	certificate, key, err := cert.GenerateSelfSignedCertKey("example", nil, nil)
+	for _, path := range paths {
+		files[path] = string(certificate)
+		if filepath.Ext(path) == ".key" {
+			files[path] = string(key)
+		}
+	}
+	return err
 }
 
 var serverKey = regexp.MustCompile(`(?m)^(server: https://)[^:/\s]+`)
