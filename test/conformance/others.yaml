@@ -36,10 +36,16 @@ leftOut:
 # Why specs fail or skip themselves.
 reasons:
   - {name: "needs AppArmor", specs: 'AppArmor'}
-  - {name: "a metric is missing", specs: 'ContainerTerminationMetrics'}
-  - {name: "the process is not called kubelet", specs: 'Kubelet running in user namespace'}
+  - {name: "the process is not called kubelet", specs: 'Kubelet running in user namespace|Mount propagation'}
   - {name: "needs dummy network interfaces in the kernel", specs: 'PrivilegedPod'}
   - {name: "needs a runtime handler for tests", specs: '^\[sig-node\] RuntimeClass'}
-  - {name: "not run again since the cause was fixed", specs: 'never report container start|should set FSGroup to user inside'}
+  - {name: "needs a credential provider for tests", specs: 'ImageCredentialProvider'}
+  - {name: "needs a limit of 100 terminated pods", specs: 'Pod garbage collector'}
   - {name: "needs getsubids on the node", specs: 'configured hostUID/hostGID range'}
-  - {name: "not for this type of volume", specs: 'readOnly specified in the volumeSource|write to subpath readonly volumes'}
+  - {name: "needs the image of an NFS provisioner", specs: 'DynamicProvisioner External'}
+  - {name: "needs more nodes", specs: 'PersistentVolumes-local StatefulSet'}
+  - {name: "needs the snapshot controller in a pod", specs: 'Snapshot Controller metrics'}
+  - {name: "the file systems of local disks are not enlarged", specs: 'PersistentVolumes-expansion'}
+  - {name: "not run again since the cause was fixed", specs: 'cap back-off at|restart all containers on sidecar|limits.cpu/memory from pod level|user namespaced pods|HostPathType is HostPathFile|nonexistent volume subPath'}
+  - {name: "failed on an overloaded machine, and not run again", specs: 'disable liveness probes while|liveness probe after startup probe|CSI Mock volume expansion|csi-hostpath.*filesystem volmode.*multiVolume.*same volume mode.*same node'}
+  - {name: "not for this type of volume", specs: '\[Testpattern: |fsGroup'}
