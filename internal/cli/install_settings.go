@@ -72,6 +72,9 @@ func fromRoot(name, value string) string {
 
 // isPathFlag reports whether a flag's value is the path of a file or a directory.
 func isPathFlag(name string) bool {
+	if name == "runtime-config" { // a list of APIs
+		return false
+	}
 	return name == flagBackupTo || name == flagWriteKubeconfig ||
-		slices.ContainsFunc([]string{"-file", "-dir", "-path", "-config"}, func(end string) bool { return strings.HasSuffix(name, end) })
+		slices.ContainsFunc([]string{"-file", "-cafile", "-certfile", "-keyfile", "-dir", "-path", "-config"}, func(end string) bool { return strings.HasSuffix(name, end) })
 }
