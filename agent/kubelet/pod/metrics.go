@@ -94,13 +94,13 @@ func (w *worker) operationType(name string) string {
 }
 
 // Describe implements prometheus.Collector.
-func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
+func (*Manager) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descPods
 	ch <- descRuns
 	ch <- descEvictions
 	ch <- descTerminations
 	ch <- descVolumes
-	m.sandboxStarts.describe(ch)
+	describeSandboxStarts(ch)
 	for _, d := range newDurations().all() {
 		d.Describe(ch)
 	}

@@ -38,7 +38,7 @@ func (a *attempts) add(err error) {
 	}
 }
 
-func (*sandboxStarts) describe(ch chan<- *prometheus.Desc) {
+func describeSandboxStarts(ch chan<- *prometheus.Desc) {
 	ch <- descStarted
 	ch <- descStartErrors
 	ch <- descUserNSStarted
