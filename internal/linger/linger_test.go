@@ -58,12 +58,9 @@ func TestClose(t *testing.T) {
 			if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: test\r\n\r\n"); err != nil {
 				t.Fatal(err)
 			}
-			read, end := readUntil(t, conn, closed)
+			read, end := readUntil(t, conn, sent, closed)
 			if end != nil {
 				t.Fatalf("the server's end: %v", end)
-			}
-			if read == sent {
-				t.Fatal("nothing was left to read when the server closed")
 			}
 			for range 3 {
 				if _, err := conn.Write([]byte("ping")); err != nil {
@@ -79,16 +76,21 @@ func TestClose(t *testing.T) {
 	}
 }
 
-// readUntil reads only until the server has closed the connection.
-func readUntil(t *testing.T, conn net.Conn, closed <-chan error) (read int64, end error) {
+// readUntil reads only until the server has closed the connection. However late that is reported, it leaves the last
+// part of what was sent, for which the kernel has room.
+func readUntil(t *testing.T, conn net.Conn, sent int64, closed <-chan error) (read int64, end error) {
 	t.Helper()
+	const part = 16 << 10
 	for {
+		if read == sent-part {
+			return read, <-closed
+		}
 		select {
 		case end := <-closed:
 			return read, end
 		case <-time.After(10 * time.Millisecond):
 		}
-		n, err := io.CopyN(io.Discard, conn, 64<<10)
+		n, err := io.CopyN(io.Discard, conn, min(4*part, sent-part-read))
 		if read += n; err != nil {
 			t.Fatalf("after %d bytes: %v", read, err)
 		}
