@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"slices"
 	"strconv"
 	"time"
 
@@ -45,15 +44,19 @@ func (c *Collector) Cadvisor(w io.Writer) error {
 	if c.Cgroups == nil {
 		return errNoCgroups
 	}
-	members, err := c.parents()
+	r := c.Cgroups.Reader()
+	defer r.Close()
+	members, err := c.parents(r)
 	if err != nil {
 		return err
 	}
-	pods, err := c.read(true)
+	pods, err := c.readPods(r, true)
 	if err != nil {
 		return err
 	}
-	members = append(members, c.podMembers(pods)...)
+	for i := range pods {
+		members = append(members, c.members(&pods[i])...)
+	}
 	c.settings.remember(pods)
 	t := &text{Writer: bufio.NewWriterSize(w, 32<<10)}
 	devices := &deviceNames{}
@@ -88,9 +91,7 @@ func labels(path string, c Container, p *corev1.Pod) string {
 }
 
 // parents returns the cgroups above those of the pods.
-func (c *Collector) parents() ([]member, error) {
-	r := c.Cgroups.Reader()
-	defer r.Close()
+func (c *Collector) parents(r *cgroup.Reader) ([]member, error) {
 	var all []member
 	for _, path := range append([]string{"/"}, c.Cgroups.QOSPaths()...) {
 		u := measured{}
@@ -110,18 +111,6 @@ func (c *Collector) parents() ([]member, error) {
 		all = append(all, m)
 	}
 	return all, nil
-}
-
-// podMembers returns the members of all pods.
-func (c *Collector) podMembers(pods []podUsage) []member {
-	byPod := make([][]member, len(pods))
-	_ = inParts(len(pods), func(from, to int) error { // does not fail
-		for i := from; i < to; i++ {
-			byPod[i] = c.members(&pods[i])
-		}
-		return nil
-	})
-	return slices.Concat(byPod...)
 }
 
 // members returns the pod's cgroup, its sandbox with the network, and its containers.

@@ -61,18 +61,18 @@ func (c *Collector) Resource(w io.Writer) error {
 
 // readResource reads the basic usage of all pods, and the swap limits of their containers.
 func (c *Collector) readResource() ([]podUsage, error) {
-	pods, err := c.read(false)
-	if err != nil {
-		return nil, err
+	if c.Cgroups == nil {
+		return nil, errNoCgroups
 	}
 	r := c.Cgroups.Reader()
 	defer r.Close()
+	pods, err := c.readPods(r, false)
 	for i := range pods {
 		for _, m := range pods[i].containers {
 			m.usage.Limits.Swap, m.usage.Limits.SwapLimited = r.SwapLimit(m.path)
 		}
 	}
-	return pods, nil
+	return pods, err
 }
 
 // node writes the metrics of the whole node.

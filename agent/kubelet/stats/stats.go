@@ -11,7 +11,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"slices"
 	"sync"
 	"time"
 
@@ -105,21 +104,24 @@ func (c *Collector) read(all bool) ([]podUsage, error) {
 	if c.Cgroups == nil {
 		return nil, errNoCgroups
 	}
-	pods := c.Pods()
-	out := make([]podUsage, len(pods))
-	err := inParts(len(pods), func(from, to int) error {
-		r := c.Cgroups.Reader()
-		defer r.Close()
-		for i := from; i < to; i++ {
-			if one, err := c.readPod(r, pods[i], all); err == nil {
-				out[i] = *one
-			} else if !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
+	r := c.Cgroups.Reader()
+	defer r.Close()
+	return c.readPods(r, all)
+}
+
+func (c *Collector) readPods(r *cgroup.Reader, all bool) ([]podUsage, error) {
+	var out []podUsage
+	for _, p := range c.Pods() {
+		one, err := c.readPod(r, p, all)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
 		}
-		return nil
-	})
-	return slices.DeleteFunc(out, func(p podUsage) bool { return p.usage == nil }), err
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, *one)
+	}
+	return out, nil
 }
 
 func (c *Collector) readPod(r *cgroup.Reader, p Pod, all bool) (*podUsage, error) {
