@@ -16,7 +16,7 @@ import (
 )
 
 // grpcHealth checks a server with the gRPC health checking protocol.
-func grpcHealth(ctx context.Context, a attempt, timeout time.Duration) (bool, string) {
+func grpcHealth(ctx context.Context, a attempt, timeout time.Duration) (Result, string) {
 	service := ""
 	if a.spec.GRPC.Service != nil {
 		service = *a.spec.GRPC.Service
@@ -25,23 +25,23 @@ func grpcHealth(ctx context.Context, a attempt, timeout time.Duration) (bool, st
 	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithUserAgent(userAgent), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(),
 		grpc.WithMaxHeaderListSize(maxHeader), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxOutput)))
 	if err != nil {
-		return false, fmt.Sprintf("error: failed to connect service at %q: %+v", addr, err)
+		return Failure, fmt.Sprintf("error: failed to connect service at %q: %+v", addr, err)
 	}
 	defer conn.Close()
 	resp, err := grpc_health_v1.NewHealthClient(conn).Check(metadata.NewOutgoingContext(ctx, metadata.MD{}), &grpc_health_v1.HealthCheckRequest{Service: service})
 	if err != nil {
 		switch status.Code(err) {
 		case codes.Unimplemented:
-			return false, fmt.Sprintf("error: this server does not implement the grpc health protocol (grpc.health.v1.Health): %s", status.Convert(err).Message())
+			return Failure, fmt.Sprintf("error: this server does not implement the grpc health protocol (grpc.health.v1.Health): %s", status.Convert(err).Message())
 		case codes.DeadlineExceeded:
-			return false, fmt.Sprintf("timeout: health rpc did not complete within %v", timeout)
+			return Failure, fmt.Sprintf("timeout: health rpc did not complete within %v", timeout)
 		case codes.Unavailable:
-			return false, fmt.Sprintf("error: failed to connect service at %q: %s", addr, status.Convert(err).Message())
+			return Failure, fmt.Sprintf("error: failed to connect service at %q: %s", addr, status.Convert(err).Message())
 		}
-		return false, fmt.Sprintf("error: health rpc probe failed: %+v", err)
+		return Failure, fmt.Sprintf("error: health rpc probe failed: %+v", err)
 	}
 	if s := resp.GetStatus(); s != grpc_health_v1.HealthCheckResponse_SERVING {
-		return false, fmt.Sprintf("service unhealthy (responded with %q)", s)
+		return Failure, fmt.Sprintf("service unhealthy (responded with %q)", s)
 	}
-	return true, "service healthy"
+	return Success, "service healthy"
 }

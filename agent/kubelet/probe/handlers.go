@@ -36,16 +36,20 @@ const (
 	maxHeader    = 64 << 10
 	userAgent    = "kube-probe/1.37"
 	maxRedirects = 10
+	// runtimeTimeout is the time that the runtime may take to start a command.
+	runtimeTimeout = 2 * time.Minute
 )
 
-// probe runs one attempt and returns its result.
-func (m *Manager) probe(ctx context.Context, a attempt) (ok bool, output string) {
+// probe runs one attempt and returns its result. Unknown means that the probe could not be carried out,
+// which says nothing about the container.
+func (m *Manager) probe(ctx context.Context, a attempt) (result Result, output string) {
 	timeout := seconds(max(a.spec.TimeoutSeconds, 1))
+	if a.spec.Exec != nil {
+		return m.exec(ctx, a, timeout)
+	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	switch {
-	case a.spec.Exec != nil:
-		return m.exec(ctx, a, timeout)
 	case a.spec.HTTPGet != nil:
 		return m.http(ctx, a)
 	case a.spec.TCPSocket != nil:
@@ -53,26 +57,31 @@ func (m *Manager) probe(ctx context.Context, a attempt) (ok bool, output string)
 	case a.spec.GRPC != nil:
 		return grpcHealth(ctx, a, timeout)
 	}
-	return false, "missing probe handler"
+	return Unknown, "missing probe handler"
 }
 
-func (m *Manager) exec(ctx context.Context, a attempt, timeout time.Duration) (bool, string) {
+// exec runs a command. The timeout begins when it has started, which can take seconds on a busy box.
+func (m *Manager) exec(ctx context.Context, a attempt, timeout time.Duration) (Result, string) {
 	cmd := a.spec.Exec.Command
 	if c := fieldpath.Container(a.pod, a.name); c != nil {
 		var err error
 		if cmd, err = expandCommand(cmd, c.Env); err != nil {
-			return false, err.Error()
+			return Unknown, err.Error()
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, timeout+runtimeTimeout)
+	defer cancel()
 	code, out, err := m.cfg.Exec.ExecSync(ctx, a.id, cmd, timeout)
 	text := string(out[:min(len(out), maxOutput)])
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return false, fmt.Sprintf("command timed out: %q timed out after %v", strings.Join(a.spec.Exec.Command, " "), timeout)
+		return Failure, fmt.Sprintf("command timed out: %q timed out after %v", strings.Join(a.spec.Exec.Command, " "), timeout)
 	case err != nil:
-		return false, err.Error()
+		return Unknown, err.Error()
+	case code != 0:
+		return Failure, text
 	}
-	return code == 0, text
+	return Success, text
 }
 
 // expandCommand expands variables whose values are set literally in the container's spec.
@@ -100,10 +109,10 @@ var transport = &http.Transport{
 	MaxResponseHeaderBytes: maxHeader,
 }
 
-func (m *Manager) http(ctx context.Context, a attempt) (bool, string) {
+func (m *Manager) http(ctx context.Context, a attempt) (Result, string) {
 	req, err := request(ctx, a)
 	if err != nil {
-		return false, err.Error()
+		return Unknown, err.Error()
 	}
 	away := ""
 	client := &http.Client{Transport: transport, CheckRedirect: func(req *http.Request, via []*http.Request) error {
@@ -118,19 +127,19 @@ func (m *Manager) http(ctx context.Context, a attempt) (bool, string) {
 	}}
 	resp, err := client.Do(req)
 	if err != nil {
-		return false, err.Error()
+		return Failure, err.Error()
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxOutput))
 	switch {
 	case err != nil:
-		return false, err.Error()
+		return Failure, err.Error()
 	case resp.StatusCode < 200 || resp.StatusCode >= 400:
-		return false, fmt.Sprintf("HTTP probe failed with statuscode: %d", resp.StatusCode)
+		return Failure, fmt.Sprintf("HTTP probe failed with statuscode: %d", resp.StatusCode)
 	case away != "":
 		m.cfg.Events.Event(container.Ref(a.pod, a.name), corev1.EventTypeWarning, "ProbeWarning", fmt.Sprintf("%s probe warning: Probe terminated redirects, Response body: %s", a.kind, body))
 	}
-	return true, string(body)
+	return Success, string(body)
 }
 
 // request builds an HTTP probe's request.
@@ -181,10 +190,10 @@ func request(ctx context.Context, a attempt) (*http.Request, error) {
 	return req, nil
 }
 
-func tcp(ctx context.Context, a attempt) (bool, string) {
+func tcp(ctx context.Context, a attempt) (Result, string) {
 	port, err := portOf(a.spec.TCPSocket.Port, a)
 	if err != nil {
-		return false, err.Error()
+		return Unknown, err.Error()
 	}
 	host := a.spec.TCPSocket.Host
 	if host == "" {
@@ -193,10 +202,10 @@ func tcp(ctx context.Context, a attempt) (bool, string) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 	if err != nil {
-		return false, err.Error()
+		return Failure, err.Error()
 	}
 	conn.Close()
-	return true, ""
+	return Success, ""
 }
 
 // portOf returns the number of a port, which may be the name of one of the container's ports.

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -9,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -60,21 +63,21 @@ func TestHTTP(t *testing.T) {
 	m := New(Config{Events: events, Log: slog.New(slog.DiscardHandler)})
 	for _, c := range []struct {
 		path string
-		ok   bool
+		want Result
 		out  string
 	}{
-		{"/ok", true, ""},
-		{"/bad", false, "HTTP probe failed with statuscode: 503"},
-		{"/here", false, "HTTP probe failed with statuscode: 503"},
-		{"/away", true, ""},
-		{"/missing", false, "HTTP probe failed with statuscode: 404"},
-		{"/long-header", false, "Get"},
+		{"/ok", Success, ""},
+		{"/bad", Failure, "HTTP probe failed with statuscode: 503"},
+		{"/here", Failure, "HTTP probe failed with statuscode: 503"},
+		{"/away", Success, ""},
+		{"/missing", Failure, "HTTP probe failed with statuscode: 404"},
+		{"/long-header", Failure, "Get"},
 	} {
 		a := attemptOf(port, corev1.Probe{ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
 			Path: c.path, Port: intstr.FromString("web"), HTTPHeaders: []corev1.HTTPHeader{{Name: "Host", Value: "example.org"}, {Name: "X-One", Value: "1"}},
 		}}})
-		if ok, out := m.probe(t.Context(), a); ok != c.ok || !strings.HasPrefix(out, c.out) {
-			t.Errorf("%s: %v %q, want %v %q", c.path, ok, out, c.ok, c.out)
+		if got, out := m.probe(t.Context(), a); got != c.want || !strings.HasPrefix(out, c.out) {
+			t.Errorf("%s: %v %q, want %v %q", c.path, got, out, c.want, c.out)
 		}
 	}
 	if host != "example.org" || seen.Get("X-One") != "1" || seen.Get("User-Agent") != userAgent || seen.Get("Accept") != "*/*" {
@@ -86,7 +89,7 @@ func TestHTTP(t *testing.T) {
 	a := attemptOf(0, corev1.Probe{ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
 		Path: "/ok", Scheme: "HTTPS", Port: intstr.FromInt(portFrom(t, tlsServer.Listener.Addr().String())),
 	}}})
-	if ok, out := m.probe(t.Context(), a); !ok {
+	if got, out := m.probe(t.Context(), a); got != Success {
 		t.Errorf("HTTPS with an unknown certificate: %q", out)
 	}
 }
@@ -99,16 +102,16 @@ func TestTCP(t *testing.T) {
 	m := New(Config{})
 	port := portFrom(t, l.Addr().String())
 	a := attemptOf(port, corev1.Probe{ProbeHandler: corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromString("web")}}})
-	if ok, out := m.probe(t.Context(), a); !ok {
+	if got, out := m.probe(t.Context(), a); got != Success {
 		t.Errorf("open port: %q", out)
 	}
 	l.Close()
-	if ok, out := m.probe(t.Context(), a); ok || !strings.Contains(out, "connection refused") {
-		t.Errorf("closed port: %v %q", ok, out)
+	if got, out := m.probe(t.Context(), a); got != Failure || !strings.Contains(out, "connection refused") {
+		t.Errorf("closed port: %v %q", got, out)
 	}
 	a.spec.TCPSocket.Port = intstr.FromString("nope")
-	if ok, out := m.probe(t.Context(), a); ok || !strings.Contains(out, `couldn't find port by name "nope"`) {
-		t.Errorf("unknown port: %v %q", ok, out)
+	if got, out := m.probe(t.Context(), a); got != Unknown || !strings.Contains(out, `couldn't find port by name "nope"`) {
+		t.Errorf("unknown port: %v %q", got, out)
 	}
 }
 
@@ -125,16 +128,16 @@ func TestGRPC(t *testing.T) {
 	service := "db"
 	a := attemptOf(0, corev1.Probe{ProbeHandler: corev1.ProbeHandler{GRPC: &corev1.GRPCAction{Port: int32(portFrom(t, l.Addr().String())), Service: &service}}})
 	status.SetServingStatus("db", grpc_health_v1.HealthCheckResponse_SERVING)
-	if ok, out := m.probe(t.Context(), a); !ok {
+	if got, out := m.probe(t.Context(), a); got != Success {
 		t.Errorf("serving: %q", out)
 	}
 	status.SetServingStatus("db", grpc_health_v1.HealthCheckResponse_NOT_SERVING)
-	if ok, out := m.probe(t.Context(), a); ok || out != `service unhealthy (responded with "NOT_SERVING")` {
-		t.Errorf("not serving: %v %q", ok, out)
+	if got, out := m.probe(t.Context(), a); got != Failure || out != `service unhealthy (responded with "NOT_SERVING")` {
+		t.Errorf("not serving: %v %q", got, out)
 	}
 	service = "unknown"
-	if ok, out := m.probe(t.Context(), a); ok || !strings.Contains(out, "unknown service") {
-		t.Errorf("unknown service: %v %q", ok, out)
+	if got, out := m.probe(t.Context(), a); got != Failure || !strings.Contains(out, "unknown service") {
+		t.Errorf("unknown service: %v %q", got, out)
 	}
 }
 
@@ -167,8 +170,32 @@ func TestGRPCLimitsAnswers(t *testing.T) {
 		a := attemptOf(0, corev1.Probe{ProbeHandler: corev1.ProbeHandler{GRPC: &corev1.GRPCAction{
 			Port: int32(portFrom(t, l.Addr().String())), Service: &service,
 		}}})
-		if ok, out := m.probe(t.Context(), a); ok || len(out) > maxHeader {
-			t.Errorf("%s: %v with %d bytes, want a short error", service, ok, len(out))
+		if got, out := m.probe(t.Context(), a); got != Failure || len(out) > maxHeader {
+			t.Errorf("%s: %v with %d bytes, want a short error", service, got, len(out))
 		}
 	}
+}
+
+// slowRuntime needs some time to start a command, which then succeeds.
+type slowRuntime time.Duration
+
+func (r slowRuntime) ExecSync(ctx context.Context, _ string, _ []string, _ time.Duration) (int, []byte, error) {
+	select {
+	case <-time.After(time.Duration(r)):
+		return 0, nil, nil
+	case <-ctx.Done():
+		return 0, nil, errors.New("failed to start exec")
+	}
+}
+
+// TestSlowRuntime checks that a container is not blamed for the time that the runtime takes.
+func TestSlowRuntime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := attemptOf(0, corev1.Probe{ProbeHandler: corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: []string{"true"}}}})
+		for delay, want := range map[time.Duration]Result{time.Minute: Success, time.Hour: Unknown} {
+			if got, out := New(Config{Exec: slowRuntime(delay)}).probe(t.Context(), a); got != want {
+				t.Errorf("start after %s: %v %q, want %v", delay, got, out, want)
+			}
+		}
+	})
 }

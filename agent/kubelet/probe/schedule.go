@@ -93,7 +93,8 @@ func (m *Manager) startDue(ctx context.Context) time.Duration {
 // attempt runs one attempt and records its result.
 func (m *Manager) attempt(ctx context.Context, w *worker, generation int, a attempt) {
 	begin := time.Now()
-	ok, output := m.probe(ctx, a)
+	result, output := m.probe(ctx, a)
+	ok := result == Success
 	if ctx.Err() != nil {
 		return
 	}
@@ -107,15 +108,21 @@ func (m *Manager) attempt(ctx context.Context, w *worker, generation int, a atte
 	regular := !now.Before(w.regular) && !(w.kind == Readiness && w.eager > 0 && w.regular.Sub(w.started) < seconds(w.spec.PeriodSeconds))
 	changed, report := false, false
 	if ok || regular {
-		w.counts.add(ok, now.Sub(begin))
-		changed = m.count(w, ok)
+		if result != Unknown {
+			w.counts.add(ok, now.Sub(begin))
+			changed = m.count(w, ok)
+		}
 		// Failures are expected while a container is being stopped.
 		report = !ok && w.pod.DeletionTimestamp == nil
 	}
 	m.next(w, now, ok)
 	m.mu.Unlock()
 	if report {
-		m.cfg.Events.Event(container.Ref(a.pod, a.name), corev1.EventTypeWarning, "Unhealthy", fmt.Sprintf("%s probe failed: %s", a.kind, output))
+		outcome := "failed"
+		if result == Unknown {
+			outcome = "errored and resulted in unknown state"
+		}
+		m.cfg.Events.Event(container.Ref(a.pod, a.name), corev1.EventTypeWarning, "Unhealthy", fmt.Sprintf("%s probe %s: %s", a.kind, outcome, output))
 	}
 	if changed {
 		m.cfg.Changed(a.pod.UID)
