@@ -29,6 +29,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/nodeutil"
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
 	"skiff/server/authz/node"
@@ -326,16 +327,19 @@ func TestAdmit(t *testing.T) {
 }
 
 // TestTopologyLabels checks which labels a node may add for its CSI drivers. Both nodes report the keys rack
-// and room, and an administrator has labeled the other node with room and team.
+// and room, and an administrator has labeled the other node with room and team. A driver that the other node
+// no longer has left the label row.
 func TestTopologyLabels(t *testing.T) {
 	p := newPlugin(t)
 	csiNode := func(name string, keys ...string) *storagev1.CSINode {
 		return &storagev1.CSINode{ObjectMeta: meta("", name, ""), Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{{Name: "d", NodeID: name, TopologyKeys: keys}}}}
 	}
-	p.Client = fake.NewClientset(csiNode("box", "example.org/rack", "example.org/room", "example.org/team", "kubernetes.io/x"), csiNode("bax", "example.org/room"))
+	p.Client = fake.NewClientset(csiNode("box", "example.org/rack", "example.org/room", "example.org/team", "example.org/row", "kubernetes.io/x"), csiNode("bax", "example.org/room"))
 	other := boxNode(func(n *corev1.Node) { n.Name = "bax" }, label("kubernetes.io/hostname", "bax"), label("example.org/room", "1"), label("example.org/team", "a"))
+	other.Labels["example.org/row"], other.Annotations = "1", map[string]string{nodeutil.TopologyKeysAnnotation: "example.org/room,example.org/row"}
 	p.Nodes = corelisters.NewNodeLister(at.Indexer(t, boxNode(), other))
 	for key, want := range map[string]string{
+		"example.org/row":   "",
 		"example.org/rack":  "",
 		"example.org/room":  "",
 		"example.org/team":  "is not allowed to modify labels: example.org/team",

@@ -7,6 +7,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"skiff/internal/nodeutil"
 )
 
 // withoutTopology returns the labels that a node may not change. It may add those that describe for its CSI
@@ -36,7 +38,7 @@ func (p *Plugin) withoutTopology(ctx context.Context, w write, old *corev1.Node,
 		}
 		other, err := p.other(w.node, func(n *corev1.Node) bool {
 			_, has := n.Labels[key]
-			return has && !reported[report{n.Name, key}]
+			return has && !reported[report{n.Name, key}] && !slices.Contains(nodeutil.TopologyKeys(n), key)
 		})
 		return err == nil && other == ""
 	}), nil

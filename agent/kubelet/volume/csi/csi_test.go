@@ -19,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/agent/kubelet/volume"
+	"skiff/internal/nodeutil"
 )
 
 const podsOf = "/var/lib/kubelet/pods/"
@@ -437,7 +438,7 @@ func TestCSINode(t *testing.T) {
 	if err := n.withdrawDriver(t.Context(), driverName); err != nil {
 		t.Fatal(err)
 	}
-	if c, box := read(); len(c.Spec.Drivers) != 0 || box.Annotations[nodeIDAnnotation] != "" {
+	if c, box := read(); len(c.Spec.Drivers) != 0 || box.Annotations[nodeIDAnnotation] != "" || box.Annotations[nodeutil.TopologyKeysAnnotation] != "example.org/rack" {
 		t.Errorf("after the end: CSINode %+v, annotations %v", c.Spec, box.Annotations)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strings"
 
 	csipb "github.com/container-storage-interface/spec/lib/go/csi"
 	corev1 "k8s.io/api/core/v1"
@@ -16,8 +17,11 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
+
+	"skiff/internal/nodeutil"
 )
 
 const (
@@ -144,35 +148,19 @@ func (p *Plugin) changeNode(ctx context.Context, driver, id string, topology map
 		if err != nil {
 			return err
 		}
-		meta := map[string]any{}
-		for k, v := range topology {
-			have, ok := node.Labels[k]
-			if ok && have != v {
-				return fmt.Errorf("detected topology value collision: driver reported %q:%q but existing label is %q:%q", k, v, k, have)
-			}
-			if !ok {
-				meta["labels"] = topology
-			}
+		labels, err := missingLabels(node, topology)
+		if err != nil {
+			return err
 		}
-		ids := map[string]string{}
-		_ = json.Unmarshal([]byte(node.Annotations[nodeIDAnnotation]), &ids) // invalid content is replaced
-		if ids[driver] != id {
-			if ids[driver] = id; id == "" {
-				delete(ids, driver)
-			}
-			b, err := json.Marshal(ids)
-			if err != nil {
-				return err
-			}
-			meta["annotations"] = map[string]any{nodeIDAnnotation: string(b)}
-			if len(ids) == 0 {
-				meta["annotations"] = map[string]any{nodeIDAnnotation: nil}
-			}
+		annotations := changedIDs(node, driver, id)
+		if len(labels) > 0 {
+			keys := sets.KeySet(labels).Insert(nodeutil.TopologyKeys(node)...)
+			annotations[nodeutil.TopologyKeysAnnotation] = strings.Join(sets.List(keys), ",")
 		}
-		if len(meta) == 0 {
+		if len(annotations) == 0 {
 			return nil
 		}
-		meta["resourceVersion"] = node.ResourceVersion
+		meta := map[string]any{"resourceVersion": node.ResourceVersion, "labels": labels, "annotations": annotations}
 		patch, err := json.Marshal(map[string]any{"metadata": meta})
 		if err != nil {
 			return err
@@ -180,4 +168,37 @@ func (p *Plugin) changeNode(ctx context.Context, driver, id string, topology map
 		_, err = client.Patch(ctx, p.cfg.NodeName, types.MergePatchType, patch, metav1.PatchOptions{})
 		return err
 	})
+}
+
+// missingLabels returns the part of a topology that is not among the node's labels yet.
+func missingLabels(node *corev1.Node, topology map[string]string) (map[string]string, error) {
+	missing := map[string]string{}
+	for k, v := range topology {
+		switch have, ok := node.Labels[k]; {
+		case !ok:
+			missing[k] = v
+		case have != v:
+			return nil, fmt.Errorf("detected topology value collision: driver reported %q:%q but existing label is %q:%q", k, v, k, have)
+		}
+	}
+	return missing, nil
+}
+
+// changedIDs returns a merge patch for the node's annotations, which is empty if the driver has the ID already.
+func changedIDs(node *corev1.Node, driver, id string) map[string]any {
+	var ids map[string]string
+	if err := json.Unmarshal([]byte(node.Annotations[nodeIDAnnotation]), &ids); err != nil || ids == nil {
+		ids = map[string]string{} // invalid content is replaced
+	}
+	if ids[driver] == id {
+		return map[string]any{}
+	}
+	if ids[driver] = id; id == "" {
+		delete(ids, driver)
+	}
+	if len(ids) == 0 {
+		return map[string]any{nodeIDAnnotation: nil}
+	}
+	b, _ := json.Marshal(ids) // strings cannot fail
+	return map[string]any{nodeIDAnnotation: string(b)}
 }

@@ -51,6 +51,10 @@ func (p *Plugin) Register(ctx context.Context, plugin pluginwatcher.Plugin) erro
 	d := &driver{name: plugin.Name, endpoint: plugin.Endpoint, version: version, conn: conn, node: csipb.NewNodeClient(conn)}
 	if err := p.publishDriver(ctx, d); err != nil && !p.cfg.ServerDown() {
 		conn.Close()
+		if _, missing := p.find(d.name); missing != nil {
+			// Half an entry would attract pods to a node that cannot mount their volumes.
+			err = errors.Join(err, p.withdrawDriver(ctx, d.name))
+		}
 		return err
 	}
 	if settings, err := p.settings(ctx, d.name); err == nil {
