@@ -95,11 +95,17 @@ func (s Specs) Conformance(with bool) Specs {
 // suite's timeout.
 const outOfTime = "A suite timeout occurred"
 
+// noDefinition is what upstream's helper logs when it cannot create a definition. Several specs return
+// at that point, and ginkgo reports them as passed.
+const noDefinition = "Unexpected error while creating CustomResourceDefinition"
+
 func read(r *types.SpecReport) Spec {
 	s := Spec{Name: r.FullText(), State: Missing}
 	switch {
 	case r.State == types.SpecStateInterrupted, strings.HasPrefix(r.Failure.Message, outOfTime):
 		return s // the result is unknown
+	case r.State == types.SpecStatePassed && strings.Contains(r.CapturedGinkgoWriterOutput, noDefinition):
+		return Spec{Name: s.Name, State: Failed, Why: "returned early, because its CustomResourceDefinition could not be created"}
 	case r.State == types.SpecStatePassed:
 		s.State = Passed
 	case r.State.Is(types.SpecStateFailureStates):

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/onsi/ginkgo/v2/types"
 )
 
 const (
@@ -39,6 +40,13 @@ func TestRead(t *testing.T) {
 	}
 	if _, err := Read(strings.NewReader("[")); err == nil {
 		t.Error("half a report was read")
+	}
+}
+
+func TestEarlyReturn(t *testing.T) {
+	got := read(&types.SpecReport{LeafNodeText: pods, State: types.SpecStatePassed, CapturedGinkgoWriterOutput: "I1225 crd_util.go:84] " + noDefinition + ": not found\n"})
+	if got.State != Failed || !strings.Contains(got.Why, "returned early") {
+		t.Errorf("a spec that has tested nothing: %+v", got)
 	}
 }
 
