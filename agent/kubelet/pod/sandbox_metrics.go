@@ -31,6 +31,14 @@ func (s *sandboxStarts) add(pod *corev1.Pod, err error) {
 	}
 }
 
+// containerFailed counts a failed first start of a container. Most problems with user namespaces only show
+// then, when the volumes are mounted.
+func (s *sandboxStarts) containerFailed(pod *corev1.Pod) {
+	if !ptr.Deref(pod.Spec.HostUsers, true) {
+		s.userNamespaced.failed.Add(1)
+	}
+}
+
 func (a *attempts) add(err error) {
 	a.total.Add(1)
 	if err != nil {

@@ -189,6 +189,9 @@ func (m *Manager) failedStart(ctx context.Context, r startRequest, reason string
 	if _, isStatus := status.FromError(err); !isStatus {
 		msg = err.Error()
 	}
+	if r.attempt == 0 {
+		m.sandboxStarts.containerFailed(r.pod)
+	}
 	m.cfg.Events.Event(container.Ref(r.pod, r.container.Name), corev1.EventTypeWarning, "Failed", "Error: "+msg)
 	return &startError{waitingReason: waitingReason{reason, msg}, retry: startRetry}
 }
