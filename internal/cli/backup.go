@@ -299,7 +299,7 @@ func restoreSteps(config string, restored restoredConfig, was string) (steps []s
 		steps = append(steps, fmt.Sprintf("Create what %s refers to, or change it: %s", config, strings.Join(restored.missing, ", ")))
 	}
 	steps = append(steps,
-		"Start the server: skiff install",
+		"Start the server: skiff install (with --datastore-endpoint to keep the state in etcd)",
 		"Import the images that no registry has, because backups contain none: skiff images import FILE")
 	if at, err := netip.ParseAddrPort(was); err == nil && hostnet.CheckOwn("", at.Addr()) != nil {
 		if now, err := hostnet.FindAddresses(nil); err == nil {

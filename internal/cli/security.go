@@ -41,7 +41,7 @@ func admissionFlags() []cli.Flag {
 	return []cli.Flag{
 		listFlag("enable-admission-plugins", "admission plugin to turn on that is off by default: AlwaysPullImages"),
 		listFlag("disable-admission-plugins", "admission plugin to turn off"),
-		stringFlag("admission-control-config-file", "", "file with an AdmissionConfiguration, for PodSecurity and EventRateLimit"),
+		stringFlag("admission-control-config-file", "", "file with an AdmissionConfiguration, for PodSecurity, EventRateLimit and ResourceQuota"),
 		stringFlag("pod-security", "", "Pod Security Standard for namespaces without a label for it: privileged, baseline or restricted (default: privileged)"),
 	}
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -10,6 +11,7 @@ import (
 
 	"skiff/internal/pki"
 	"skiff/server/join"
+	"skiff/server/membership"
 )
 
 // newServerToken makes the server create a token like t. Tokens for servers are not Secrets; only
@@ -62,4 +64,11 @@ func deleteServerToken(c *cli.Context, client kubernetes.Interface, id string) (
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// usesEtcd reports whether the cluster is known to keep its state in an external etcd.
+func usesEtcd(c *cli.Context, client kubernetes.Interface) bool {
+	var members []membership.Member
+	answer, err := ask(c.Context, client.Discovery().RESTClient().Get().AbsPath(membership.Path))
+	return err == nil && json.Unmarshal(answer, &members) == nil && slices.ContainsFunc(members, func(m membership.Member) bool { return m.External })
 }

@@ -91,6 +91,9 @@ func createToken(c *cli.Context) error {
 			return apiError("token create", err)
 		}
 		printToken(c, made, strings.ReplaceAll(command, token.String(), made.String()))
+		if command != "" && usesEtcd(c, client) {
+			fmt.Fprintln(c.App.ErrWriter, "The cluster keeps its state in etcd: add --datastore-endpoint, and the flags for that box's certificates.")
+		}
 		return nil
 	}
 	t.ID, t.Secret = token.ID, token.Secret

@@ -287,7 +287,10 @@ func TestMigrationOfAChangedDefinition(t *testing.T) {
 		c.must("PATCH", widgetsCRD, "spec: {"+versions("served", "stored")+"}")
 		c.must("PATCH", widgetsCRD, "spec: {versions: [{name: v1, served: false, storage: false, schema: &s {openAPIV3Schema: {type: object}}}, {name: v2, served: false, storage: true, schema: *s}]}")
 		c.must("POST", migrations, "{metadata: {name: m}, spec: {resource: {group: example.com, resource: widgets}}}")
-		synctest.Wait() // it waits for a served version
+		synctest.Wait()
+		if js, _ := c.do("GET", migrations+"/m", ""); !strings.Contains(js, "delayed by this error: the resource is not served yet") {
+			c.Errorf("the migration does not say that it waits for a served version: %s", js)
+		}
 		c.must("PATCH", widgetsCRD, "spec: {"+versions("served", "stored")+"}")
 		c.expect(widgetsCRD, `"storedVersions":["v1","v2"]`, "due to a generation mismatch")
 	})

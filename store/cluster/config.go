@@ -67,6 +67,9 @@ const (
 	// leaderWait is how long requests wait for an election after the leader was lost. Later
 	// requests fail immediately.
 	leaderWait = 5 * time.Second
+	// loneElectionWait is how long a single server may take to elect itself. Only a very slow disk or
+	// processor delays that.
+	loneElectionWait = 2 * time.Minute
 	// maxVoters is the maximum number of voters. All other servers are on standby.
 	maxVoters = 5
 	// replaceAfter is how long a voter must be unreachable before a standby server replaces it.

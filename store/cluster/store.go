@@ -86,7 +86,7 @@ func Open(cfg Config) (*Store, error) {
 	s.run(ctx)
 	if s.isSingleServer() && s.isMember(s.self()) { // false if the last other server has removed this one
 		s.checkLeaderNow()
-		if _, err := s.leadership.wait(ctx); err != nil {
+		if err := s.leadership.waitLocal(ctx, loneElectionWait); err != nil {
 			return nil, errors.Join(fmt.Errorf("open the store in %s: %w", cfg.Dir, err), s.Close())
 		}
 	}

@@ -95,7 +95,8 @@ func servers(ctx context.Context, o *Options, r *Report) (list []Problem) {
 	if i := slices.IndexFunc(members, func(m membership.Member) bool { return m.Leader }); i >= 0 {
 		r.Cluster.Leader = members[i].ID
 	}
-	if r.Cluster.Leader == "" && slices.ContainsFunc(members, func(m membership.Member) bool { return m.External }) {
+	r.Cluster.Etcd = slices.ContainsFunc(members, func(m membership.Member) bool { return m.External })
+	if r.Cluster.Leader == "" && r.Cluster.Etcd {
 		return []Problem{{"this server cannot use etcd, or a leader is being chosen", "check etcd, and see this server's log"}}
 	}
 	for _, m := range members {

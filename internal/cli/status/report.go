@@ -52,6 +52,8 @@ type Cluster struct {
 	Servers          int    `json:"servers,omitempty"`
 	ReachableServers int    `json:"reachableServers,omitempty"`
 	Leader           string `json:"leader,omitempty"`
+	// Etcd is set if the state is in an external etcd, so that the servers do not vote.
+	Etcd bool `json:"etcd,omitempty"`
 }
 
 // Problem is something that is wrong, and what to do about it. Both have one line.
@@ -184,7 +186,7 @@ func (c *Cluster) String() string {
 		if c.Leader != "" {
 			text += " (leader: " + c.Leader + ")"
 		}
-		if c.Servers == 2 { // people add the second one so that one may fail
+		if c.Servers == 2 && !c.Etcd { // people add the second one so that one may fail
 			text += "; changes need both"
 		}
 	}

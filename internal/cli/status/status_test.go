@@ -179,6 +179,9 @@ func TestNoLeader(t *testing.T) {
 	if out := text(t, r); !strings.Contains(out, "1 of 2 servers reachable; changes need both\n") {
 		t.Errorf("text:\n%s", out)
 	}
+	if r.Cluster.Etcd = true; strings.Contains(text(t, r), "need both") {
+		t.Error("servers with etcd do not vote")
+	}
 }
 
 // TestBackups checks that a backup is late with regard to the interval that is set.

@@ -29,9 +29,9 @@ var errNotServedYet = errors.New("the resource is not served yet")
 // permanentError makes a migration fail. Other errors are retried.
 type permanentError struct{ error }
 
-// message returns the text for a condition. Errors can quote whole objects.
-func (p permanentError) message() string {
-	text := p.Error()
+// messageOf returns the text for a condition. Errors can quote whole objects.
+func messageOf(err error) string {
+	text := err.Error()
 	return strings.ToValidUTF8(text[:min(len(text), 4096)], "")
 }
 

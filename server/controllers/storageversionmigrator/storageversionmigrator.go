@@ -65,7 +65,7 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 		if err := r.startDefinition(ctx, m); err != nil {
 			return reconcile.Result{}, err
 		}
-		set(m, svmv1.MigrationRunning, metav1.ConditionTrue, "MigrationRunning", "The migration is running")
+		set(m, svmv1.MigrationRunning, metav1.ConditionTrue, "MigrationRunning", running)
 	case hasEnded(m):
 		if err := r.finishDefinition(ctx, key, is(m, svmv1.MigrationSucceeded)); err != nil {
 			return reconcile.Result{}, err
@@ -74,15 +74,29 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	default:
 		var failure permanentError
 		if err := r.migrate(ctx, m); errors.As(err, &failure) {
-			set(m, svmv1.MigrationFailed, metav1.ConditionTrue, "StorageVersionMigrationFailed", failure.message())
+			set(m, svmv1.MigrationFailed, metav1.ConditionTrue, "StorageVersionMigrationFailed", messageOf(failure))
 		} else if errors.Is(err, errNotServedYet) {
-			return reconcile.Result{RequeueAfter: 2 * time.Second}, nil
+			return reconcile.Result{RequeueAfter: 2 * time.Second}, r.explain(ctx, m, err)
 		} else if err != nil {
-			return reconcile.Result{}, err
+			return reconcile.Result{}, errors.Join(err, r.explain(ctx, m, err))
 		}
 	}
 	_, err := r.client.StoragemigrationV1().StorageVersionMigrations().UpdateStatus(ctx, m, metav1.UpdateOptions{})
 	return reconcile.Result{}, reconcile.IgnoreNotFound(err)
+}
+
+// running is the message of a migration that has had no error.
+const running = "The migration is running"
+
+// explain puts the first error that delays a migration into its status. Later ones are only logged, because
+// each write would trigger another attempt at once.
+func (r *reconciler) explain(ctx context.Context, m *migration, cause error) error {
+	if meta.FindStatusCondition(m.Status.Conditions, string(svmv1.MigrationRunning)).Message != running {
+		return nil
+	}
+	set(m, svmv1.MigrationRunning, metav1.ConditionTrue, "MigrationRunning", running+", and was delayed by this error: "+messageOf(cause))
+	_, err := r.client.StoragemigrationV1().StorageVersionMigrations().UpdateStatus(ctx, m, metav1.UpdateOptions{})
+	return reconcile.IgnoreNotFound(err)
 }
 
 func hasEnded(m *migration) bool {

@@ -21,9 +21,9 @@ func TestParseRuntimeConfig(t *testing.T) {
 		"api/all=true,api/beta=false,api/alpha=false,batch/v1=true,batch/v2alpha1=false":            "[]",
 		"batch/v1=false":                 "stable APIs cannot be turned off",
 		"api/all=false":                  "stable APIs cannot be turned off",
-		"api/alpha=true":                 "there is no such API",
-		"resource.k8s.io":                "there is no such API",
-		"scheduling.k8s.io/v1beta1=true": "there is no such API",
+		"api/alpha=true":                 "unknown or not implemented",
+		"resource.k8s.io":                "unknown or not implemented",
+		"scheduling.k8s.io/v1beta1=true": "unknown or not implemented",
 		"api/beta=perhaps":               "must be true or false",
 	} {
 		c, err := ParseRuntimeConfig(strings.Split(values, ","))
