@@ -24,6 +24,15 @@ const (
 	DefaultBytes  = 16 << 20
 )
 
+const (
+	// A resource is quiet while its events take at most 1/quietShare of the limits. A burst of another
+	// resource does not evict these, but moves them to a reserve of 1/reserveShare of the limits.
+	quietShare   = 32
+	reserveShare = 8
+	// maxLogs is the number of resources above which the history forgets when idle ones last changed.
+	maxLogs = 4096
+)
+
 // eventOverhead is the approximate size of an Event without its key and values.
 const eventOverhead = 160
 
@@ -37,9 +46,15 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
+// exceededBy reports whether a log takes more than 1/share of the limits.
+func (l Limits) exceededBy(e *eventLog, share int) bool {
+	return len(e.events) > l.Events/share || e.bytes > l.Bytes/share
+}
+
 // eventLog holds the events of one resource, or of all, oldest first.
 type eventLog struct {
 	events []*store.Event
+	bytes  int
 	// lost is the revision of the newest event that is no longer kept.
 	lost int64
 	// wake is closed when an event is added; nil while nothing waits for it.
@@ -62,12 +77,27 @@ func (e *eventLog) after(rev int64) []*store.Event {
 	return e.events[i:]
 }
 
-func (e *eventLog) pop() {
-	e.lost = e.events[0].Revision
+func (e *eventLog) push(event *store.Event) {
+	e.events = append(e.events, event)
+	e.bytes += size(event)
+}
+
+// pop removes and returns the oldest event.
+func (e *eventLog) pop() *store.Event {
+	event := e.events[0]
+	e.lost, e.bytes = event.Revision, e.bytes-size(event)
 	e.events[0] = nil
 	e.events = e.events[1:]
 	if len(e.events) == 0 {
 		e.events = nil
+	}
+	return event
+}
+
+// drop removes the events up to and including rev.
+func (e *eventLog) drop(rev int64) {
+	for len(e.events) > 0 && e.events[0].Revision <= rev {
+		e.pop()
 	}
 }
 
@@ -79,10 +109,13 @@ type history struct {
 	mu        sync.RWMutex
 	all       *eventLog
 	resources map[string]*eventLog
-	bytes     int
-	// base is the revision up to which history was compacted, or before which this history has no
-	// events.
+	// reserve has the events that are older than those of all, and that quiet resources still keep.
+	reserve eventLog
+	// base is the revision up to which history was compacted. Older states cannot be read.
 	base int64
+	// floor is the revision up to which it is unknown which resources have changed. A watch can start at
+	// any later one, even a compacted one, unless its resource has lost an event since then.
+	floor int64
 	// revision is the revision of the last change that is visible to readers.
 	revision int64
 	dirty    []*eventLog
@@ -95,6 +128,7 @@ func newHistory(revision int64, limits Limits) *history {
 		all:       &eventLog{lost: revision},
 		resources: map[string]*eventLog{},
 		base:      revision,
+		floor:     revision,
 		revision:  revision,
 	}
 }
@@ -117,20 +151,14 @@ func (h *history) add(events []*store.Event, revision int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, e := range events {
-		name, _ := resourceOf(e.Key)
-		l := h.resources[name]
-		if l == nil {
-			l = &eventLog{lost: h.base}
-			h.resources[name] = l
-		}
-		l.events = append(l.events, e)
-		h.all.events = append(h.all.events, e)
-		h.bytes += size(e)
+		l := h.logOf(e.Key)
+		l.push(e)
+		h.all.push(e)
 		h.markDirty(l)
 	}
 	h.revision = revision
 	h.markDirty(h.all)
-	for len(h.all.events) > h.limits.Events || (h.bytes > h.limits.Bytes && len(h.all.events) > 1) {
+	for len(h.all.events) > 1 && h.limits.exceededBy(h.all, 1) {
 		h.evict()
 	}
 }
@@ -142,13 +170,17 @@ func (h *history) markDirty(l *eventLog) {
 	}
 }
 
-// evict drops the oldest event.
+// evict drops the oldest event, or moves it to the reserve.
 func (h *history) evict() {
-	e := h.all.events[0]
-	name, _ := resourceOf(e.Key)
-	h.resources[name].pop()
-	h.all.pop()
-	h.bytes -= size(e)
+	e := h.all.pop()
+	if l := h.logOf(e.Key); h.limits.exceededBy(l, quietShare) {
+		l.drop(e.Revision)
+		return
+	}
+	for h.reserve.push(e); h.limits.exceededBy(&h.reserve, reserveShare); {
+		oldest := h.reserve.pop()
+		h.logOf(oldest.Key).drop(oldest.Revision)
+	}
 }
 
 // wake notifies the waiters of all logs that have grown since the last call.
@@ -181,13 +213,14 @@ func (h *history) compact(revision int64) {
 		return
 	}
 	h.base = revision
-	for len(h.all.events) > 0 && h.all.events[0].Revision <= revision {
-		h.evict()
-	}
+	h.all.drop(revision)
+	h.reserve.drop(revision)
 	for name, l := range h.resources {
+		l.drop(revision)
 		// A log without events and watchers is recreated when needed. Removing it keeps the logs of
 		// deleted custom resources from accumulating.
-		if len(l.events) == 0 && l.watchers == 0 && !l.dirty {
+		if idle := len(l.events) == 0 && l.watchers == 0 && !l.dirty; idle && (l.lost <= h.floor || len(h.resources) > maxLogs) {
+			h.floor = max(h.floor, l.lost)
 			delete(h.resources, name)
 		}
 	}
@@ -205,14 +238,14 @@ func (h *history) reset(revision int64) {
 	h.all.signal()
 	h.all = &eventLog{lost: revision}
 	h.resources = map[string]*eventLog{}
-	h.bytes, h.dirty = 0, nil
-	h.base, h.revision = revision, revision
+	h.reserve, h.dirty = eventLog{}, nil
+	h.base, h.floor, h.revision = revision, revision, revision
 }
 
 // advance moves the revision without an event, and drops the earlier history.
 func (h *history) advance(revision int64) {
 	h.mu.Lock()
-	h.revision = revision
+	h.floor, h.revision = revision, revision
 	h.markDirty(h.all)
 	h.mu.Unlock()
 	h.compact(revision)
@@ -230,21 +263,21 @@ func (h *history) close() {
 
 // log returns the log that has all events of prefix, and creates it if necessary.
 func (h *history) log(prefix string) *eventLog {
-	name, whole := resourceOf(prefix)
-	if !whole {
+	if _, whole := resourceOf(prefix); !whole {
 		return h.all
 	}
+	return h.logOf(prefix)
+}
+
+// logOf returns the log of a key's resource, and creates it if necessary.
+func (h *history) logOf(key string) *eventLog {
+	name, _ := resourceOf(key)
 	l := h.resources[name]
 	if l == nil {
-		l = &eventLog{lost: h.base}
+		l = &eventLog{lost: h.floor}
 		h.resources[name] = l
 	}
 	return l
-}
-
-// lostAfter reports whether events of l after rev are no longer kept.
-func (h *history) lostAfter(l *eventLog, rev int64) bool {
-	return rev < h.base || rev < l.lost
 }
 
 // undo returns, for each key with the prefix that was changed after rev, the first such change,
@@ -259,10 +292,10 @@ func (h *history) undo(prefix string, rev int64) ([]*store.Event, error) {
 	l := h.all
 	if whole {
 		if l = h.resources[name]; l == nil {
-			l = &eventLog{lost: h.base}
+			l = &eventLog{}
 		}
 	}
-	if h.lostAfter(l, rev) {
+	if rev < h.base || rev < l.lost {
 		return nil, store.ErrCompacted
 	}
 	var out []*store.Event

@@ -55,6 +55,31 @@ func TestBoundedByResource(t *testing.T) {
 	}
 }
 
+// TestQuietResources checks that a burst does not evict the few events of other resources, as long as
+// the reserve has room for them.
+func TestQuietResources(t *testing.T) {
+	for resources, kept := range map[int]bool{4: true, 5: false} {
+		s := mvcc.NewStoreWithLimits(mvcc.Limits{Events: 64})
+		start := put(t, s, "nodes")
+		put(t, s, "nodes")
+		put(t, s, "nodes") // not a quiet one
+		for i := range 2 * resources {
+			put(t, s, fmt.Sprintf("r%d/x", i/2))
+		}
+		for range 200 {
+			put(t, s, "pods/x")
+		}
+		_, watchErr := s.Watch("r0/", start)
+		_, listErr := s.List(t.Context(), "r0/", store.ListOptions{ReadOptions: store.ReadOptions{Revision: start}})
+		if (watchErr == nil) != kept || (listErr == nil) != kept {
+			t.Errorf("with %d quiet resources: watch: %v, list: %v", resources, watchErr, listErr)
+		}
+		if _, err := s.Watch("pods/", start); !errors.Is(err, store.ErrCompacted) {
+			t.Errorf("a watch of the busy resource: %v", err)
+		}
+	}
+}
+
 func TestBoundedByBytes(t *testing.T) {
 	s := mvcc.NewStoreWithLimits(mvcc.Limits{Bytes: 10_000})
 	for i := range 100 {
@@ -113,7 +138,7 @@ func TestManyResources(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 3 {
-		for i := range 20 {
+		for i := range 2 * mvcc.MaxLogs {
 			put(t, s, fmt.Sprintf("r%d/x", i))
 		}
 		if batch, err := w.Next(t.Context()); err != nil || len(batch.Events) != 1 {
@@ -123,8 +148,13 @@ func TestManyResources(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := s.Resources(); n != 1 {
-		t.Errorf("%d resources are indexed, want the one that is watched", n)
+	if n := s.Resources(); n > mvcc.MaxLogs {
+		t.Errorf("%d resources are indexed, want at most %d", n, mvcc.MaxLogs)
+	}
+	for i := range 2 * mvcc.MaxLogs {
+		if _, err := s.Watch(fmt.Sprintf("r%d/", i), 2); !errors.Is(err, store.ErrCompacted) {
+			t.Fatalf("a watch of r%d, which has lost events: %v", i, err)
+		}
 	}
 }
 

@@ -121,7 +121,8 @@ func (s *State) Revision() int64 {
 func (s *State) HistorySize() (events, bytes int) {
 	s.history.mu.RLock()
 	defer s.history.mu.RUnlock()
-	return len(s.history.all.events), s.history.bytes
+	all, reserve := s.history.all, &s.history.reserve
+	return len(all.events) + len(reserve.events), all.bytes + reserve.bytes
 }
 
 // Wait blocks until the state has reached revision, or ctx ends.

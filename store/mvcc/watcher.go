@@ -39,7 +39,7 @@ func (h *history) watch(prefix string, after int64) (store.Watcher, error) {
 	l := h.log(prefix)
 	if after == 0 {
 		after = max(h.base, l.lost)
-	} else if h.lostAfter(l, after) {
+	} else if after < h.floor || after < l.lost {
 		return nil, store.ErrCompacted
 	}
 	l.watchers++

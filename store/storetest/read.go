@@ -200,6 +200,13 @@ func testCompact(t *testing.T, s store.Store) {
 	if err := s.Compact(t.Context(), one); err != nil {
 		t.Errorf("compact again: %v", err)
 	}
+	// Clients without bookmarks resume at the last change of their resource, however old that is.
+	txn(t, s, put("nodes/n", "1", 0), put("nodes/o", "1", 0))
+	if err := s.Compact(t.Context(), s.Revision()); err != nil {
+		t.Fatal(err)
+	}
+	watch(t, s, "pods/", three)
+	watch(t, s, "secrets/", one)
 	// The latest values are never dropped.
 	if err := s.Compact(t.Context(), three); err != nil {
 		t.Fatal(err)
