@@ -229,7 +229,7 @@ func (c *collector) classify(ctx context.Context, n *node, refs []metav1.OwnerRe
 			return false, nil, false, err
 		case owner == nil:
 			rest[r.UID] = true
-		case waitsForDependents(owner) && blocks(r):
+		case waitsForDependents(owner):
 			rest[r.UID] = true
 			waiting = true
 		default:
