@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"math"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -59,8 +60,29 @@ func (p *patcher) decodeConfiguration() error {
 			config.duplicates = fmt.Errorf("error converting YAML to JSON: %w", err)
 		}
 	}
+	wholeNumbers(config.object.Object)
 	p.config = config
 	return nil
+}
+
+// wholeNumbers replaces numbers such as 1.0 with integers, as a YAML decoder does. That is how they are
+// stored, so applying them again changes nothing.
+func wholeNumbers(value any) any {
+	switch v := value.(type) {
+	case float64:
+		if v == math.Trunc(v) && math.Abs(v) < math.MaxInt64 {
+			return int64(v)
+		}
+	case map[string]any:
+		for key, item := range v {
+			v[key] = wholeNumbers(item)
+		}
+	case []any:
+		for i, item := range v {
+			v[i] = wholeNumbers(item)
+		}
+	}
+	return value
 }
 
 // merge applies the configuration to an object of the request's version, or to nil if there is
