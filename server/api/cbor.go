@@ -18,12 +18,16 @@ const selfDescribed = "\xd9\xd9\xf7"
 // The first bytes of data items, to which small lengths are added.
 const (
 	cborString = 0x40
+	cborText   = 0x60
 	cborArray  = 0x80
 	cborMap    = 0xa0
 )
 
 // cborToJSON converts a request body, so that the same limits and rules apply to it.
 func cborToJSON(data []byte) ([]byte, error) {
+	if decodedSize(data) > maxDecodedCBOR {
+		return nil, errors.New("the body has too many maps, arrays and values")
+	}
 	var content any
 	if err := cbor.Unmarshal(data, &content); err != nil {
 		return nil, err
@@ -33,6 +37,36 @@ func cborToJSON(data []byte) ([]byte, error) {
 		return nil, errors.New("the body is too large as JSON")
 	}
 	return js, err
+}
+
+// maxDecodedCBOR limits decodedSize. A definition of 1.5 MiB takes about 8 MiB.
+const maxDecodedCBOR = 48 << 20
+
+// decodedSize estimates the bytes that a document takes as Go values: a map is one byte long, but takes
+// hundreds. It does not detect invalid CBOR, which the decoder rejects.
+func decodedSize(data []byte) (size int) {
+	for len(data) > 0 && size <= maxDecodedCBOR {
+		major, argument := data[0]&0xe0, uint64(data[0]&0x1f)
+		data = data[1:]
+		switch {
+		case argument > 27: // an indefinite length, or the end of one
+			argument = 0
+		case argument > 23: // 1, 2, 4 or 8 bytes follow
+			n := min(1<<(argument-24), len(data))
+			argument = 0
+			for _, b := range data[:n] {
+				argument = argument<<8 | uint64(b)
+			}
+			data = data[n:]
+		}
+		switch size += 32; major {
+		case cborString, cborText:
+			data = data[min(argument, uint64(len(data))):]
+		case cborMap:
+			size += 320
+		}
+	}
+	return size
 }
 
 // appendCBOR appends one data item.

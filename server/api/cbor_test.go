@@ -90,4 +90,8 @@ func TestHostileCBOR(t *testing.T) {
 			t.Errorf("%s: got %d %.200s", name, code, text)
 		}
 	}
+	maps := "\x99\x05\xdc" + strings.Repeat(strings.Repeat("\xa1\x60", 900)+"\xa0", 1500)
+	if code, text := do(t, f, http.MethodPost, configMapsPath, maps, "Content-Type", "application/cbor"); code != http.StatusBadRequest || !strings.Contains(text, "too many maps") {
+		t.Errorf("a million maps: got %d %.200s", code, text)
+	}
 }

@@ -2,41 +2,49 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 
-	goyaml "go.yaml.in/yaml/v2"
+	yamlv2 "go.yaml.in/yaml/v2"
+	yamlv3 "go.yaml.in/yaml/v3"
 	"sigs.k8s.io/yaml"
 )
 
-// yamlToJSON converts a request body. The parser limits the number of aliases, but not the length
-// of the strings that they repeat.
+// maxExpanded limits the size of a YAML document after its aliases are replaced.
+const maxExpanded = 2 * maxBody
+
+// yamlToJSON converts a request body. The decoder limits the number of aliases, but not the length
+// of the values that it decodes again for each of them.
 func yamlToJSON(data []byte) ([]byte, error) {
 	if bytes.ContainsRune(data, '&') && bytes.ContainsRune(data, '*') {
-		var document any
-		if err := goyaml.Unmarshal(data, &document); err != nil {
-			return nil, err
+		var document yamlv3.Node // only this version exposes the syntax tree
+		if err := yamlv3.Unmarshal(data, &document); err != nil {
+			return nil, cmp.Or(yamlv2.Unmarshal(data, &onlySyntax{}), err) // upstream's wording
 		}
-		if expandedSize(document) > 2*maxBody {
+		if expandedSize(&document, map[*yamlv3.Node]int64{}) > maxExpanded {
 			return nil, errors.New("yaml: document contains excessive aliasing")
 		}
 	}
 	return yaml.YAMLToJSON(data)
 }
 
-// expandedSize returns a lower bound for the length of a decoded document as JSON.
-func expandedSize(value any) int64 {
-	size := int64(1)
-	switch value := value.(type) {
-	case string:
-		size += int64(len(value))
-	case []any:
-		for _, v := range value {
-			size += expandedSize(v)
-		}
-	case map[any]any:
-		for k, v := range value {
-			size += expandedSize(k) + expandedSize(v)
-		}
+// onlySyntax is a target for which a document is parsed, but not decoded.
+type onlySyntax struct{}
+
+func (*onlySyntax) UnmarshalYAML(func(any) error) error { return nil }
+
+// expandedSize returns a lower bound for the length of a node without aliases. anchors has the sizes of the
+// nodes before it that aliases can refer to.
+func expandedSize(n *yamlv3.Node, anchors map[*yamlv3.Node]int64) int64 {
+	if n.Kind == yamlv3.AliasNode {
+		return cmp.Or(anchors[n.Alias], maxExpanded+1) // it is unknown if the node contains itself
+	}
+	size := 1 + int64(len(n.Value)+len(n.Tag)/16)
+	for _, child := range n.Content {
+		size = min(size+expandedSize(child, anchors), maxExpanded+1)
+	}
+	if n.Anchor != "" {
+		anchors[n] = size
 	}
 	return size
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand"
 	"os"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -244,6 +245,16 @@ func TestHostileEntries(t *testing.T) {
 		if _ = m.Update(live, obj, "second"); !reflect.DeepEqual(obj.ManagedFields[0].FieldsV1, live.ManagedFields[0].FieldsV1) {
 			t.Errorf("%s: the entries were accepted", name)
 		}
+	}
+}
+
+// TestLongPaths checks that errors cannot be far larger than the request.
+func TestLongPaths(t *testing.T) {
+	m := fieldmanager.Manager{Version: versionOf(&corev1.Pod{}, "")}
+	container := map[string]any{"name": strings.Repeat("a", 50_000), "args": slices.Repeat([]any{int64(1)}, 20_000)}
+	config := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "v1", "kind": "Pod", "spec": map[string]any{"containers": []any{container}}}}
+	if _, err := m.Apply(nil, config, "first", false); !apierrors.IsRequestEntityTooLargeError(err) {
+		t.Errorf("got %.200v", err)
 	}
 }
 

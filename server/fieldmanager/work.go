@@ -1,6 +1,8 @@
 package fieldmanager
 
 import (
+	"fmt"
+
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -18,6 +20,9 @@ const (
 	valueWork = 200
 	// maxComparisons bounds the product of the numbers of managers and changed fields.
 	maxComparisons = 5_000_000
+	// maxPaths bounds the total length of the paths of an object's fields. Errors and conflicts repeat the
+	// whole path for each field.
+	maxPaths = 8 << 20
 )
 
 func errTooMuchWork() error {
@@ -37,10 +42,20 @@ func (m Manager) checkWork(live, obj runtime.Object, migrating bool) error {
 		if err != nil {
 			return err
 		}
-		if w.addValue(t, content, true); migrating {
+		w.values, w.paths = 0, 0
+		if w.addValue(t, content, true, 0); w.paths > maxPaths {
+			return errTooMuchWork()
+		}
+		if migrating {
 			w.addJSON([]byte(lastApplied(content)))
 		}
-		entries += w.addEntries(o.(metav1.Object).GetManagedFields())
+		managers := o.(metav1.Object).GetManagedFields()
+		entries += w.addEntries(managers)
+		for _, e := range managers {
+			if e.APIVersion != m.Kind.GroupVersion().String() { // the library converts the object for each of these
+				w.steps += w.values * valueWork
+			}
+		}
 	}
 	if w.steps > maxWork || int64(entries)*w.fields > maxComparisons {
 		return errTooMuchWork()
@@ -57,16 +72,23 @@ func Validate(entries []metav1.ManagedFieldsEntry) error {
 	return managedfields.ValidateManagedFields(entries)
 }
 
-type work struct{ steps, fields int64 }
+type work struct {
+	steps, fields int64
+	// values counts the values of the current object, paths the bytes of the paths that can be reported.
+	values, paths int64
+}
 
-// addValue adds an unstructured value. owned is false inside of atomic values.
-func (w *work) addValue(t *typeconverter.Type, v any, owned bool) {
+// addValue adds an unstructured value whose path has a length. owned is false inside of atomic values.
+func (w *work) addValue(t *typeconverter.Type, v any, owned bool, path int64) {
+	w.values++
 	if w.steps += valueWork; owned {
 		w.steps += fieldWork
 		w.fields++
+		w.paths += path
 	}
 	if !allows(t, v) {
 		w.steps += fieldWork // for the error
+		w.paths += path
 		return
 	}
 	switch v := v.(type) {
@@ -75,16 +97,25 @@ func (w *work) addValue(t *typeconverter.Type, v any, owned bool) {
 			w.steps += int64(len(v)) * int64(len(v))
 		}
 		for key, child := range v {
-			w.addValue(t.Map.Of(key), child, owned)
+			w.addValue(t.Map.Of(key), child, owned, path+int64(len(key)))
 		}
 	case []any:
 		if !t.List.Atomic {
 			w.steps += int64(len(v)) * int64(len(v))
 		}
 		for _, child := range v {
-			w.addValue(t.List.Elem, child, owned && !t.List.Atomic)
+			w.addValue(t.List.Elem, child, owned && !t.List.Atomic, path+keyLength(t.List, child))
 		}
 	}
+}
+
+// keyLength returns the length of the text that identifies an element of a list in a path.
+func keyLength(l *typeconverter.List, element any) (n int64) {
+	fields, _ := element.(map[string]any)
+	for _, key := range l.Keys {
+		n += int64(len(key) + len(fmt.Sprint(fields[key])))
+	}
+	return n
 }
 
 func (w *work) addEntries(entries []metav1.ManagedFieldsEntry) int {

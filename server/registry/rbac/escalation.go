@@ -144,6 +144,9 @@ func (d Deps) missing(ctx context.Context, namespace string, rules []rbacv1.Poli
 		return errors.New("no user on context")
 	}
 	held, resolveErr := d.Rules.RulesFor(ctx, u, namespace)
+	if tooManyCombinations(held, rules) {
+		return errors.New("the rules combine too many API groups, resources, names and verbs to be compared with the user's permissions; split them into several roles")
+	}
 	covered, missing := validation.Covers(held, rules)
 	if covered {
 		return nil
@@ -153,6 +156,39 @@ func (d Deps) missing(ctx context.Context, namespace string, rules []rbacv1.Poli
 		msg += fmt.Sprintf("; resolution errors: %v", []error{resolveErr})
 	}
 	return errors.New(msg)
+}
+
+const (
+	// maxExpansion limits the bytes of all combinations of a role's rules. The built-in role admin has about
+	// a thousand combinations of a hundred bytes.
+	maxExpansion = 8 << 20
+	// maxComparisons limits the product of these combinations and the values in the user's rules.
+	maxComparisons = 50_000_000
+)
+
+// tooManyCombinations reports whether validation.Covers would take too long. It makes a rule of each
+// combination in the wanted rules, and compares it with all held ones.
+func tooManyCombinations(held, wanted []rbacv1.PolicyRule) bool {
+	lists := func(r *rbacv1.PolicyRule) [][]string {
+		return [][]string{r.Verbs, r.APIGroups, r.Resources, r.ResourceNames, r.NonResourceURLs}
+	}
+	var combinations, bytes, heldValues float64 // these cannot overflow
+	for i := range wanted {
+		n, size := 1.0, 64
+		for _, list := range lists(&wanted[i]) {
+			if len(list) > 0 {
+				n *= float64(len(list))
+				size += len(slices.MaxFunc(list, func(a, b string) int { return len(a) - len(b) }))
+			}
+		}
+		combinations, bytes = combinations+n, bytes+n*float64(size)
+	}
+	for i := range held {
+		for _, list := range lists(&held[i]) {
+			heldValues += float64(len(list))
+		}
+	}
+	return bytes > maxExpansion || combinations*heldValues > maxComparisons
 }
 
 // describe formats rules in a short form, sorted. It combines rules for the same resource with

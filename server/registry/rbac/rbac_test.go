@@ -2,6 +2,7 @@ package rbac
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -68,6 +69,29 @@ func TestNobodyGrantsWhatTheyDoNotHold(t *testing.T) {
 	freed.Finalizers = []string{"a/b"}
 	if err := d.checkRole(as("jane"), nil, freed, role); err != nil {
 		t.Errorf("update of finalizers only: %v", err)
+	}
+}
+
+func TestTooManyCombinations(t *testing.T) {
+	many := func(n int) []string { return slices.Repeat([]string{"x"}, n) }
+	cube := func(n int) rbacv1.PolicyRule {
+		return rbacv1.PolicyRule{APIGroups: many(n), Resources: many(n), Verbs: many(n), ResourceNames: many(n)}
+	}
+	long := cube(10)
+	long.ResourceNames[0] = strings.Repeat("x", 1<<20)
+	for name, c := range map[string]struct {
+		held, wanted rbacv1.PolicyRule
+		refused      bool
+	}{
+		"large":      {cube(1), cube(10), false},
+		"product":    {cube(1), cube(100), true},
+		"long names": {cube(1), long, true},
+		"many held":  {cube(10_000), cube(10), true},
+	} {
+		err := Deps{Rules: held{c.held}}.missing(as("jane"), "default", []rbacv1.PolicyRule{c.wanted})
+		if c.refused != (err != nil) || c.refused && !strings.Contains(err.Error(), "too many") {
+			t.Errorf("%s: %.200v", name, err)
+		}
 	}
 }
 
