@@ -117,7 +117,8 @@ func (m *Meter) ownerUsage(ctx context.Context, claim *resourcev1.ResourceClaim)
 	if err := m.readFirstClaims(ctx, claim.Namespace); err != nil {
 		return nil, err
 	}
-	if first := m.firstClaims[pod.UID]; first != nil && isOlder(first, claim) {
+	// Only stored claims count: one that is being written must not displace a claim that is exempt already.
+	if first := m.firstClaims[pod.UID]; first != nil && first.Name != claim.Name {
 		return nil, nil
 	}
 	return m.podUsage(pod), nil

@@ -163,10 +163,19 @@ func TestClaimOfPod(t *testing.T) {
 		}
 		owned := fmt.Sprintf(`, annotations: {resource.kubernetes.io/extended-resource-claim: "true"}, ownerReferences: [{apiVersion: v1, kind: Pod, name: p, uid: %s, controller: true}]`, p.UID)
 		const two = "{name: a, exactly: {deviceClassName: gpu, count: 2}}"
-		s.play([]step{
-			{devices("name: b"+owned, two), "", "requests.example.com/gpu=2"},
-			{devices("name: a"+owned, two), "", "requests.example.com/gpu=4"},
-		})
+		// In the same second, so that the later claim sorts first.
+		for _, name := range []string{"e", "d", "c", "b"} {
+			if err := s.do(t.Context(), devices("name: "+name+owned, two)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := s.do(t.Context(), devices("name: a"+owned, two)); !apierrors.IsForbidden(err) {
+			t.Errorf("the tenth device: %v", err)
+		}
+		settle()
+		if got := s.used(); got != "requests.example.com/gpu=8" {
+			t.Errorf("counted %s", got)
+		}
 	})
 }
 
