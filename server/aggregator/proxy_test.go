@@ -58,6 +58,7 @@ func TestIdentity(t *testing.T) {
 		if c.expect(got, "X-Remote-User [bob]", "X-Remote-Group [system:authenticated]"); strings.Contains(got, "Impersonate") {
 			c.Errorf("the server would impersonate again: %s", got)
 		}
+		c.expect(c.do("GET", toysPath, "", "Sec-Websocket-Protocol", "chat, base64url.bearer.authorization.k8s.io.YQ"), "Sec-Websocket-Protocol [chat]")
 		c.expect(c.do("GET", toysPath, "", "Authorization", "Bearer mallory"), "403 ")
 		c.expect(c.do("GET", toysPath, "", "Authorization", ""), "401 ")
 		c.expect(c.do("PUT", toysPath+"/big", strings.Repeat("x", 3<<20+1)), "413 ")
