@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 
+	"skiff/internal/seconds"
 	"skiff/server/audit"
 	"skiff/server/flowcontrol"
 	"skiff/server/registry"
@@ -102,7 +103,7 @@ func (c *call) openEvents(ctx context.Context, s *stream, opts *listOptions) (er
 
 func watchTime(opts listOptions) time.Duration {
 	if t := opts.TimeoutSeconds; t != nil && *t > 0 {
-		return time.Duration(*t) * time.Second
+		return seconds.Duration(*t)
 	}
 	return watchTimeout + rand.N(watchTimeout)
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourcev1 "k8s.io/api/resource/v1"
@@ -15,6 +14,8 @@ import (
 	quotav1 "k8s.io/apiserver/pkg/quota/v1"
 	"k8s.io/client-go/kubernetes"
 	resourcehelper "k8s.io/component-helpers/resource"
+
+	"skiff/internal/seconds"
 )
 
 const (
@@ -71,7 +72,7 @@ func isExtendedRequest(name corev1.ResourceName) bool {
 // node must not prevent its replacement.
 func (m *Meter) podUsage(pod *corev1.Pod) corev1.ResourceList {
 	if pod.DeletionTimestamp != nil && pod.DeletionGracePeriodSeconds != nil {
-		end := pod.DeletionTimestamp.Add(time.Duration(*pod.DeletionGracePeriodSeconds) * time.Second)
+		end := pod.DeletionTimestamp.Add(seconds.Duration(*pod.DeletionGracePeriodSeconds))
 		if m.now.After(end) {
 			return corev1.ResourceList{}
 		}

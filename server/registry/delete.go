@@ -2,6 +2,7 @@ package registry
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/seconds"
 	"skiff/store"
 )
 
@@ -136,7 +138,7 @@ func (s *Store) grace(obj Object, opts *metav1.DeleteOptions) (graceful, going b
 	}
 	period := s.res.Strategy.Grace(obj, opts)
 	opts.GracePeriodSeconds = &period
-	deleted := metav1.NewTime(s.reg.timestamp().Add(time.Duration(period) * time.Second))
+	deleted := metav1.NewTime(s.reg.timestamp().Add(seconds.Duration(period)))
 	obj.SetDeletionTimestamp(&deleted)
 	obj.SetDeletionGracePeriodSeconds(&period)
 	bumpGeneration(obj)
@@ -152,7 +154,7 @@ func (s *Store) shortenGrace(obj Object, opts *metav1.DeleteOptions) (graceful, 
 		return false, true
 	}
 	period := *opts.GracePeriodSeconds
-	deleted := metav1.NewTime(obj.GetDeletionTimestamp().Add(time.Duration(period-*have) * time.Second))
+	deleted := metav1.NewTime(obj.GetDeletionTimestamp().Add(seconds.Duration(period) - seconds.Duration(*have)))
 	if now := s.reg.timestamp(); deleted.Before(&now) {
 		// A deletion deadline is never in the past. If a component has to confirm the deletion,
 		// it gets the minimum grace period of one second.
@@ -269,6 +271,9 @@ const (
 	// collectionBatch and collectionBytes limit one transaction of RemoveCollection.
 	collectionBatch = 500
 	collectionBytes = 1 << 20
+	// collectionTime limits how long its objects wait for each other's admission. With a slow webhook, a request
+	// would otherwise time out before it has deleted anything.
+	collectionTime = 100 * time.Millisecond
 )
 
 // RemoveCollection deletes the listed objects in a few transactions and returns the list. It is
@@ -289,40 +294,47 @@ func (s *Store) RemoveCollection(ctx context.Context, list ListOptions, hooks fu
 	return result, nil
 }
 
-// removeBatch deletes a batch from the start of items and returns its length.
+// removeBatch deletes a batch from the start of items and returns its length. If an item is refused, those
+// before it are still deleted.
 func (s *Store) removeBatch(ctx context.Context, items []store.Item, hooks func(string) Hooks, opts *metav1.DeleteOptions) (int, error) {
 	var ops []store.Op
-	n, size := 0, 0
-	for ; n < len(items) && len(ops) < collectionBatch && size < collectionBytes; n++ {
-		err := ctx.Err()
-		if err != nil {
+	n, size, begin := 0, 0, time.Now()
+	for n < len(items) && len(ops) < collectionBatch && size < collectionBytes && (n == 0 || time.Since(begin) < collectionTime) {
+		if err := ctx.Err(); err != nil {
 			return 0, s.apiError(err, "")
 		}
-		before := len(ops)
-		if ops, err = s.removeOps(ctx, ops, items[n], hooks, opts.DeepCopy()); err != nil {
-			return 0, err
+		more, err := s.removeOps(ctx, ops, items[n], hooks, opts.DeepCopy())
+		if err != nil {
+			return 0, cmp.Or(s.commitRemovals(ctx, ops, items[:n], hooks, opts), err)
 		}
-		for _, op := range ops[before:] {
+		for _, op := range more[len(ops):] {
 			size += len(op.Key) + len(op.Value)
 		}
+		ops = more
+		n++
 	}
+	return n, s.commitRemovals(ctx, ops, items[:n], hooks, opts)
+}
+
+// commitRemovals writes the operations that delete the items.
+func (s *Store) commitRemovals(ctx context.Context, ops []store.Op, items []store.Item, hooks func(string) Hooks, opts *metav1.DeleteOptions) error {
 	if len(ops) == 0 || len(opts.DryRun) > 0 {
-		return n, nil
+		return nil
 	}
 	_, err := s.reg.backend.Txn(ctx, ops...)
 	var conflict *store.ConflictError
 	if !errors.As(err, &conflict) {
-		return n, s.apiError(err, "")
+		return s.apiError(err, "")
 	}
 	// Some objects changed in the meantime, so delete them one by one.
-	for _, item := range items[:n] {
+	for _, item := range items {
 		namespace, name := s.Name(item.Key)
 		_, err := s.Remove(ctx, namespace, name, hooks(name), opts)
 		if err != nil && !apierrors.IsNotFound(err) {
-			return 0, err
+			return err
 		}
 	}
-	return n, nil
+	return nil
 }
 
 // removeOps appends the operations that delete one item.

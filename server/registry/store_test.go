@@ -386,6 +386,31 @@ func TestAdmissionStaysInTheNamespace(t *testing.T) {
 	}
 }
 
+// TestCollectionDeleteKeepsItsProgress checks that a request that fails has deleted the objects before.
+func TestCollectionDeleteKeepsItsProgress(t *testing.T) {
+	for name, admit := range map[string]func(name string) error{
+		"slow":    func(string) error { time.Sleep(time.Second); return nil },
+		"refused": func(name string) error { return map[string]error{"s6": errors.New("no")}[name] },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newStore(t, storetest.NewMemory(t), services())
+			for i := range 10 {
+				if _, err := s.Create(t.Context(), service(fmt.Sprint("s", i)), registry.Hooks{}, false); err != nil {
+					t.Fatal(err)
+				}
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 6500*time.Millisecond)
+			defer cancel()
+			_, failure := s.RemoveCollection(ctx, registry.ListOptions{}, func(name string) registry.Hooks {
+				return registry.Hooks{Validate: func(context.Context, registry.Object, registry.Object) error { return admit(name) }}
+			}, &metav1.DeleteOptions{})
+			if list, err := s.List(t.Context(), registry.ListOptions{}); failure == nil || err != nil || len(list.Items) != 4 {
+				t.Errorf("%s: %d objects left after %v, want 4 after an error: %v", name, len(list.Items), failure, err)
+			}
+		})
+	}
+}
+
 func TestCollectionDeleteSurvivesChanges(t *testing.T) {
 	ctx := context.Background()
 	s := newStore(t, storetest.NewMemory(t), services())

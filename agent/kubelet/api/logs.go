@@ -13,6 +13,7 @@ import (
 
 	"skiff/agent/kubelet/logs"
 	"skiff/agent/kubelet/pod"
+	"skiff/internal/seconds"
 )
 
 // logQuery holds the parameters of a log request.
@@ -44,13 +45,13 @@ func parseLogQuery(q url.Values) (logQuery, error) {
 		}
 		return nil
 	}
-	var seconds int64
+	var since int64
 	if err := errors.Join(flag("follow", &out.Follow), flag("previous", &out.previous), flag("timestamps", &out.Timestamps),
-		number("tailLines", 0, &out.Tail), number("limitBytes", 1, &out.LimitBytes), number("sinceSeconds", 1, &seconds)); err != nil {
+		number("tailLines", 0, &out.Tail), number("limitBytes", 1, &out.LimitBytes), number("sinceSeconds", 1, &since)); err != nil {
 		return out, err
 	}
-	if seconds > 0 {
-		out.Since = time.Now().Add(-time.Duration(seconds) * time.Second)
+	if since > 0 {
+		out.Since = time.Now().Add(-seconds.Duration(since))
 	}
 	if v := q.Get("sinceTime"); v != "" {
 		t, err := time.Parse(time.RFC3339, v)

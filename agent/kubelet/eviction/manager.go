@@ -24,6 +24,7 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/pod"
+	"skiff/internal/seconds"
 )
 
 const (
@@ -208,7 +209,7 @@ func (m *Manager) evict(ctx context.Context, t threshold, c candidate, o observa
 	}
 	m.deps.Log.Warn("evicting a pod", "pod", c.pod.Namespace+"/"+c.pod.Name, "signal", string(t.signal))
 	gone := m.deps.Pods.Evict(c.pod, pod.Eviction{Signal: string(t.signal), Message: message, Annotations: annotations, GracePeriod: grace, Disruption: true})
-	timeout := time.NewTimer(stopTimeout + time.Duration(max(grace, 0))*time.Second)
+	timeout := time.NewTimer(stopTimeout + seconds.Duration(max(grace, 0)))
 	defer timeout.Stop()
 	check := time.NewTicker(time.Second)
 	defer check.Stop()

@@ -15,6 +15,7 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/probe"
+	"skiff/internal/seconds"
 	"skiff/runtime/cri"
 )
 
@@ -71,7 +72,7 @@ func (m *Manager) runHook(ctx context.Context, pod *corev1.Pod, c *corev1.Contai
 			return fmt.Sprintf("HTTP lifecycle hook (%s) %s %v", h.HTTPGet.Path, where, err), err
 		}
 	case h.Sleep != nil:
-		timer := time.NewTimer(time.Duration(h.Sleep.Seconds) * time.Second)
+		timer := time.NewTimer(seconds.Duration(h.Sleep.Seconds))
 		defer timer.Stop()
 		select {
 		case <-timer.C:

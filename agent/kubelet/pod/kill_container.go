@@ -9,6 +9,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/seconds"
 )
 
 // minGrace is the minimum time that a container gets to handle SIGTERM, in seconds.
@@ -75,7 +76,7 @@ func (w *worker) killOne(c *instance, req killRequest) {
 // container. All of this must fit in the grace period, but the container gets at least minGrace to
 // handle SIGTERM, unless the grace period is 0.
 func (m *Manager) killContainer(ctx context.Context, pod *corev1.Pod, c *corev1.Container, name, id, ip string, req killRequest, hook bool) error {
-	grace, began := time.Duration(req.grace)*time.Second, time.Now()
+	grace, began := seconds.Duration(req.grace), time.Now()
 	if hook && c != nil && c.Lifecycle != nil && c.Lifecycle.PreStop != nil && grace > 0 {
 		hookCtx, cancel := context.WithTimeout(ctx, grace)
 		if _, err := m.runHook(hookCtx, pod, c, id, ip, c.Lifecycle.PreStop); err != nil && hookCtx.Err() == nil {

@@ -26,6 +26,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/informers"
+	"skiff/internal/seconds"
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/controllerref"
 	"skiff/server/reconcile/expectations"
@@ -229,7 +230,7 @@ func (p *syncState) start(ctx context.Context, s schedule) error {
 	if missed > 100 {
 		p.events.Eventf(p.cron, corev1.EventTypeWarning, "TooManyMissedTimes", "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew")
 	}
-	if d := p.cron.Spec.StartingDeadlineSeconds; d != nil && at.Add(time.Duration(*d)*time.Second).Before(p.now) {
+	if d := p.cron.Spec.StartingDeadlineSeconds; d != nil && at.Add(seconds.Duration(*d)).Before(p.now) {
 		p.events.Eventf(p.cron, corev1.EventTypeWarning, "MissSchedule", "Missed scheduled time to start a job: %s", at.UTC().Format(time.RFC1123Z))
 		return nil
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/robfig/cron/v3"
 	batchv1 "k8s.io/api/batch/v1"
+
+	"skiff/internal/seconds"
 )
 
 // schedule computes start times. Next returns the first one after the given time.
@@ -37,7 +39,7 @@ func mostRecentScheduleTime(c *batchv1.CronJob, since, now time.Time, s schedule
 		from = since
 	}
 	if d := c.Spec.StartingDeadlineSeconds; d != nil {
-		if earliest := now.Add(-time.Duration(*d) * time.Second); earliest.After(from) {
+		if earliest := now.Add(-seconds.Duration(*d)); earliest.After(from) {
 			from = earliest
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/seconds"
 	"skiff/server/reconcile/pods"
 )
 
@@ -169,7 +170,7 @@ func (p *syncState) decideOutcome() {
 	deadline := p.job.Spec.ActiveDeadlineSeconds
 	var left time.Duration
 	if deadline != nil && !p.suspended() && p.job.Status.StartTime != nil {
-		left = time.Duration(*deadline)*time.Second - p.now.Sub(p.job.Status.StartTime.Time)
+		left = seconds.Duration(*deadline) - p.now.Sub(p.job.Status.StartTime.Time)
 	}
 	switch {
 	case p.failed > *p.job.Spec.BackoffLimit || p.pastBackoffLimitOnFailure():

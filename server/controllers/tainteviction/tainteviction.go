@@ -20,6 +20,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"skiff/internal/informers"
+	"skiff/internal/seconds"
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/pods"
 )
@@ -146,7 +147,7 @@ func (r *reconciler) evictionTime(p *corev1.Pod, taints []corev1.Taint) (time.Ti
 		case shortest == nil:
 			forever = true
 		default:
-			at = since.Add(time.Duration(max(*shortest, 0)) * time.Second)
+			at = since.Add(seconds.Duration(max(*shortest, 0)))
 		}
 		if !forever && (!found || at.Before(first)) {
 			first, found = at, true

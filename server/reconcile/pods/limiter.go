@@ -11,6 +11,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
+
+	"skiff/internal/seconds"
 )
 
 // CreationLimiter prevents a single object from creating an unlimited number of pods. It applies
@@ -179,7 +181,7 @@ func EndTime(pod *corev1.Pod) time.Time {
 	if pod.DeletionTimestamp != nil {
 		var grace time.Duration
 		if s := pod.DeletionGracePeriodSeconds; s != nil {
-			grace = time.Duration(*s) * time.Second
+			grace = seconds.Duration(*s)
 		}
 		return pod.DeletionTimestamp.Add(-grace)
 	}
