@@ -177,10 +177,6 @@ func startSnapshotController(t *testing.T, server *host.Host, dir string) {
 
 // run runs ginkgo on the server's host until all specs have ended, or until the timeout.
 func run(server *host.Host, dir, labels string, timeout time.Duration) error {
-	kubectl := filepath.Join(server.Dir, "kubectl")
-	if err := os.WriteFile(kubectl, fmt.Appendf(nil, "#!/bin/sh\nexec %s kubectl \"$@\"\n", server.Binary), 0o755); err != nil {
-		return err
-	}
 	log, err := os.Create(filepath.Join(dir, "suite.log"))
 	if err != nil {
 		return err
@@ -193,7 +189,7 @@ func run(server *host.Host, dir, labels string, timeout time.Duration) error {
 	args := []string{
 		"--procs", strconv.Itoa(*parallel), "--timeout", timeout.String(), "--no-color", "--label-filter", labels, "--focus", *focus, "--skip", *skip,
 		"--output-dir", dir, "--json-report", "report.json", "--junit-report", "junit.xml", filepath.Join(path, "e2e.test"), "--",
-		"--provider", "skeleton", "--kubeconfig", server.Kubeconfig, "--kubectl-path", kubectl,
+		"--provider", "skeleton", "--kubeconfig", server.Kubeconfig, "--kubectl-path", filepath.Join(path, "kubectl"),
 		"--e2e-output-dir", dir, "--disable-log-dump",
 	}
 	if *strict { // upstream's own jobs retry as well
