@@ -14,6 +14,7 @@ import (
 type Histogram struct {
 	limits []float64
 	counts []uint64 // the last one counts durations above all limits
+	native nativeBuckets
 	// The sum is seconds plus rest, which is less than a second. Few lifetimes of certificates would overflow a
 	// time.Duration.
 	seconds int64
@@ -30,6 +31,7 @@ func NewHistogram(limits []float64) Histogram {
 func (h *Histogram) Observe(d time.Duration) {
 	i, _ := slices.BinarySearch(h.limits, d.Seconds())
 	h.counts[i]++
+	h.native.observe(d)
 	sum := h.rest + d%time.Second
 	h.seconds += int64(d/time.Second) + int64(sum/time.Second)
 	h.rest = sum % time.Second
@@ -37,12 +39,12 @@ func (h *Histogram) Observe(d time.Duration) {
 
 // Clone returns a histogram that continues with the same counts.
 func (h *Histogram) Clone() *Histogram {
-	return &Histogram{limits: h.limits, counts: slices.Clone(h.counts), seconds: h.seconds, rest: h.rest}
+	return &Histogram{limits: h.limits, counts: slices.Clone(h.counts), native: slices.Clone(h.native), seconds: h.seconds, rest: h.rest}
 }
 
 // Without returns the histogram without its first n buckets, whose durations are in the next one.
 func (h *Histogram) Without(n int) *Histogram {
-	out := &Histogram{limits: h.limits[n:], counts: slices.Clone(h.counts[n:]), seconds: h.seconds, rest: h.rest}
+	out := &Histogram{limits: h.limits[n:], counts: slices.Clone(h.counts[n:]), native: slices.Clone(h.native), seconds: h.seconds, rest: h.rest}
 	for _, more := range h.counts[:n] {
 		out.counts[0] += more
 	}
@@ -57,7 +59,8 @@ func (h *Histogram) Metric(desc *prometheus.Desc, labels ...string) prometheus.M
 		upTo[limit] = total
 	}
 	total += h.counts[len(h.limits)]
-	return prometheus.MustNewConstHistogram(desc, total, float64(h.seconds)+h.rest.Seconds(), upTo, labels...)
+	classic := prometheus.MustNewConstHistogram(desc, total, float64(h.seconds)+h.rest.Seconds(), upTo, labels...)
+	return withNative{classic, slices.Clone(h.native)}
 }
 
 // Counter returns a counter as a Prometheus metric.
