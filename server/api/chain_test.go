@@ -250,6 +250,12 @@ func TestHealth(t *testing.T) {
 			t.Errorf("%s: %d %q", tt.path, code, body)
 		}
 	}
+	_, slis := do(t, f, http.MethodGet, "/metrics/slis", "")
+	for _, want := range []string{`kubernetes_healthcheck{name="store",type="readyz"} 0`, `kubernetes_healthchecks_total{name="ping",status="success",type="readyz"} 3`} {
+		if !strings.Contains(slis, want) {
+			t.Errorf("/metrics/slis lacks %s:\n%s", want, slis)
+		}
+	}
 }
 
 func TestInstall(t *testing.T) {

@@ -20,7 +20,7 @@ type Check struct {
 }
 
 // health serves /healthz, /livez or /readyz, and the individual checks below it.
-func (s *Server) health(endpoint string) http.Handler {
+func (s *Server) health(endpoint string, results healthMetrics) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		checks := s.checks(endpoint)
 		if name := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/"+endpoint), "/"); name != "" {
@@ -31,7 +31,7 @@ func (s *Server) health(endpoint string) http.Handler {
 			}
 			checks = checks[i : i+1]
 		}
-		report(w, r, endpoint, checks)
+		report(w, r, endpoint, checks, results)
 	})
 }
 
@@ -61,7 +61,7 @@ func quoted(names []string) string {
 	return strings.Join(out, ",")
 }
 
-func report(w http.ResponseWriter, r *http.Request, endpoint string, checks []Check) {
+func report(w http.ResponseWriter, r *http.Request, endpoint string, checks []Check, results healthMetrics) {
 	var out strings.Builder
 	failed := 0
 	excluded := r.URL.Query()["exclude"]
@@ -71,7 +71,8 @@ func report(w http.ResponseWriter, r *http.Request, endpoint string, checks []Ch
 			fmt.Fprintf(&out, "[+]%s excluded: ok\n", c.Name)
 			continue
 		}
-		if err := c.Run(r.Context()); err != nil {
+		err := c.Run(r.Context())
+		if results.observe(endpoint, c.Name, err); err != nil {
 			failed++
 			fmt.Fprintf(&out, "[-]%s failed: %v\n", c.Name, err)
 			continue

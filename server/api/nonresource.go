@@ -10,12 +10,13 @@ import (
 
 // nonResourcePaths returns the handlers of all paths outside the API's resources, except discovery.
 func (s *Server) nonResourcePaths() *http.ServeMux {
-	mux := http.NewServeMux()
+	mux, results := http.NewServeMux(), newHealthMetrics()
 	for _, name := range []string{"healthz", "livez", "readyz"} {
-		mux.Handle("/"+name, s.health(name))
-		mux.Handle("/"+name+"/", s.health(name))
+		mux.Handle("/"+name, s.health(name, results))
+		mux.Handle("/"+name+"/", s.health(name, results))
 	}
 	mux.Handle("/metrics", s.metrics.handler())
+	mux.Handle("/metrics/slis", results.handler())
 	mux.HandleFunc("/version", serveVersion)
 	mux.HandleFunc("/version/", serveVersion)
 	if s.cfg.Profiling {
