@@ -92,10 +92,6 @@ func (s *Store) Create(ctx context.Context, obj Object, h Hooks, dryRun bool) (W
 
 // create performs the steps after mutating admission.
 func (s *Store) create(ctx context.Context, obj Object, h Hooks, dryRun bool) (WriteResult, error) {
-	if v := obj.GetResourceVersion(); v != "" && v != "0" {
-		return WriteResult{}, errVersionSet
-	}
-	obj.SetResourceVersion("")
 	generated := obj.GetName() == "" && obj.GetGenerateName() != ""
 	if !generated && s.res.Strategy.Allocate == nil {
 		return s.createOnce(ctx, obj, h, dryRun)
@@ -133,6 +129,11 @@ func (s *Store) createOnce(ctx context.Context, obj Object, h Hooks, dryRun bool
 	if err := h.validate(ctx, obj, nil); err != nil {
 		return WriteResult{}, err
 	}
+	// This comes last, as upstream: a client that may not create the object is told that.
+	if v := obj.GetResourceVersion(); v != "" && v != "0" {
+		return WriteResult{}, errVersionSet
+	}
+	obj.SetResourceVersion("")
 	value, err := s.encode(obj, nil, h)
 	if err != nil {
 		return WriteResult{}, err

@@ -55,7 +55,7 @@ func parseLogQuery(q url.Values) (logQuery, error) {
 	}
 	if v := q.Get("sinceTime"); v != "" {
 		t, err := time.Parse(time.RFC3339, v)
-		if err != nil || seconds > 0 {
+		if err != nil || since > 0 {
 			return out, fmt.Errorf("sinceTime: %q is not an RFC 3339 time, or sinceSeconds is also set", v)
 		}
 		out.Since = t
