@@ -40,15 +40,17 @@ func hasOrAll(set []string, s string) bool {
 	return false
 }
 
-// resourceMatches avoids allocating "resource/subresource", because it runs for every request.
+// resourceMatches compares rules with "resource/subresource", which it avoids allocating, because it
+// runs for every request. An access review may have all of that text as its resource.
 func resourceMatches(rules []string, resource, subresource string) bool {
 	for _, r := range rules {
-		if r == "*" {
+		if r == "*" || subresource == "" && r == resource {
 			return true
 		}
-		main, sub, _ := strings.Cut(r, "/")
-		if sub == subresource && (main == resource || main == "*" && subresource != "") {
-			return true
+		if rest, found := strings.CutSuffix(r, subresource); found && subresource != "" {
+			if main, found := strings.CutSuffix(rest, "/"); found && (main == resource || main == "*") {
+				return true
+			}
 		}
 	}
 	return false

@@ -27,6 +27,8 @@ func TestAllows(t *testing.T) {
 		{"apps", "deployments", "y", "apps", "deployments", "x", false},
 		{"apps", "deployments", "x", "apps", "deployments", "", false},
 		{"apps", "deployments/*", "", "apps", "deployments/status", "x", false},
+		{"apps", "deployments/", "", "apps", "deployments", "x", false},
+		{"apps", "deploymentsstatus", "", "apps", "deployments/status", "x", false},
 	} {
 		rule := rbacv1.PolicyRule{Verbs: []string{"get"}, APIGroups: []string{tc.groups}, Resources: []string{tc.resources}}
 		if tc.names != "" {
@@ -49,6 +51,17 @@ func TestAllows(t *testing.T) {
 		rule := rbacv1.PolicyRule{Verbs: []string{"*"}, NonResourceURLs: []string{tc.rule}}
 		if got := Allows(&rule, authorizer.AttributesRecord{Verb: "get", Path: tc.path}); got != tc.want {
 			t.Errorf("%+v: %v", tc, got)
+		}
+	}
+}
+
+// The Prometheus operator asks like this before it starts its controllers.
+func TestReviewWithTheSubresourceInTheResource(t *testing.T) {
+	a := authorizer.AttributesRecord{Verb: "update", Resource: "prometheuses/status", ResourceRequest: true}
+	for resource, want := range map[string]bool{"prometheuses/status": true, "*": true, "prometheuses": false, "prometheuses/scale": false, "*/status": false} {
+		rule := rbacv1.PolicyRule{Verbs: []string{"update"}, APIGroups: []string{""}, Resources: []string{resource}}
+		if got := Allows(&rule, a); got != want {
+			t.Errorf("a rule for %s allows it: %v, want %v", resource, got, want)
 		}
 	}
 }
