@@ -102,6 +102,10 @@ test-install: build ## install, reboot, upgrade from an earlier commit, FROM=HEA
 test-apps: build ## run real applications from the manifests of their charts: all in docs/applications.md, or APPS='redis nginx'; needs root
 	SKIFF_APPS='$(or $(APPS),all)' go test ./test/apps -count=1 -v -parallel 2 -timeout 2h
 
+.PHONY: test-ecosystem
+test-ecosystem: build ## build and run real operators and tools: all in docs/compatibility.md, or SOFTWARE='helm operator'; needs root
+	SKIFF_ECOSYSTEM='$(or $(SOFTWARE),all)' go test ./test/ecosystem -count=1 -v -parallel 2 -timeout 3h
+
 .PHONY: fuzz
 fuzz: ## run each fuzz test for a minute
 	@grep -rl '^func Fuzz' --include='*_test.go' . | while read -r f; do \

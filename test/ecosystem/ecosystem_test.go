@@ -1,0 +1,134 @@
+package ecosystem
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"skiff/test/e2e/host"
+	"skiff/test/script"
+)
+
+// patience has room for the election of a leader and for slow probes on a loaded machine.
+const patience = 4 * time.Minute
+
+// TestEcosystem runs each script in testdata on a box of its own, which has host.BoxImage. In
+// addition to the commands of testscript and package script, scripts have
+//
+//	kubectl ARGS...            the built-in kubectl, as administrator
+//	tool PROGRAM...            put programs into the PATH; they run on the box, as administrator
+//	image PROGRAM TAG ARGS...  import an image that runs the program with these first arguments
+//	sources PROGRAM...         make links with these names to the modules of the programs
+func TestEcosystem(t *testing.T) {
+	files := scripts(t)
+	if err := host.Usable(); err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
+			t.Parallel()
+			b := &box{host.New(t, host.Config{ResolvConf: "search lan.example\n"})}
+			b.Start()
+			b.ImportBox()
+			commands := script.Commands()
+			for name, command := range map[string]func(*testscript.TestScript, []string){
+				"kubectl": kubectl, "tool": b.tool, "image": b.image, "sources": link, "until": until,
+			} {
+				commands[name] = func(ts *testscript.TestScript, neg bool, args []string) {
+					if neg || len(args) == 0 {
+						ts.Fatalf("%s needs arguments, and cannot be negated", name)
+					}
+					command(ts, args)
+				}
+			}
+			testscript.Run(t, testscript.Params{Files: []string{file}, Setup: b.setup, Cmds: commands})
+		})
+	}
+}
+
+// scripts returns the scripts that $SKIFF_ECOSYSTEM names, which can be "all".
+func scripts(t *testing.T) []string {
+	t.Helper()
+	selected := os.Getenv("SKIFF_ECOSYSTEM")
+	switch selected {
+	case "":
+		t.Skip("the programs take long to compile; run make test-ecosystem")
+	case "all":
+		selected = "*"
+	}
+	var files []string
+	for _, name := range strings.Fields(selected) {
+		found, err := filepath.Glob(filepath.Join("testdata", name+".txtar"))
+		if err != nil || len(found) == 0 {
+			t.Fatalf("there is no script %q in testdata: %v", name, err)
+		}
+		files = append(files, found...)
+	}
+	return files
+}
+
+// box is the host of one script.
+type box struct{ *host.Host }
+
+func (b *box) setup(e *testscript.Env) error {
+	for _, dir := range []string{"bin", "home"} {
+		if err := os.MkdirAll(filepath.Join(b.Dir, dir), 0o755); err != nil {
+			return err
+		}
+	}
+	e.Setenv("PATH", filepath.Join(b.Dir, "bin")+string(os.PathListSeparator)+e.Getenv("PATH"))
+	e.Setenv("HOME", filepath.Join(b.Dir, "home"))
+	return b.install("kubectl", fmt.Sprintf("env SKIFF_CONFIG='%s' '%s' kubectl", b.ConfigFile, b.Binary))
+}
+
+// install puts a command into the scripts' PATH that runs in the box's network.
+func (b *box) install(name, command string) error {
+	wrapper := fmt.Sprintf("#!/bin/sh\nexec nsenter --net=/run/netns/%s %s \"$@\"\n", b.Name, command)
+	return os.WriteFile(filepath.Join(b.Dir, "bin", name), []byte(wrapper), 0o755)
+}
+
+func (b *box) tool(ts *testscript.TestScript, args []string) {
+	for _, name := range args {
+		path, err := build(name)
+		ts.Check(err)
+		// Clients name their field manager after their executable, whose name in the cache has a hash.
+		named := filepath.Join(b.Dir, "home", name)
+		ts.Check(os.Symlink(path, named))
+		ts.Check(b.install(name, fmt.Sprintf("env KUBECONFIG='%s' '%s'", b.Kubeconfig, named)))
+	}
+}
+
+func (b *box) image(ts *testscript.TestScript, args []string) {
+	if len(args) < 2 {
+		ts.Fatalf("usage: image PROGRAM TAG ARGS...")
+	}
+	img, err := pack(args[0], args[1], args[2:])
+	ts.Check(err)
+	archive, err := img.Archive()
+	ts.Check(err)
+	path := ts.MkAbs("image.tar")
+	ts.Check(os.WriteFile(path, archive, 0o600))
+	b.Import(path)
+}
+
+func link(ts *testscript.TestScript, args []string) {
+	for _, name := range args {
+		dir, err := sources(name)
+		ts.Check(err)
+		ts.Check(os.Symlink(dir, ts.MkAbs(name)))
+	}
+}
+
+func kubectl(ts *testscript.TestScript, args []string) { ts.Check(ts.Exec("kubectl", args...)) }
+
+func until(ts *testscript.TestScript, args []string) {
+	if len(args) < 2 {
+		ts.Fatalf("usage: until REGEXP COMMAND...")
+	}
+	script.Until(ts, patience, args[0], args[1:]...)
+}
