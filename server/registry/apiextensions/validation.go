@@ -8,6 +8,7 @@ import (
 	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation"
+	structuralschema "k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
 	schemavalidation "k8s.io/apiextensions-apiserver/pkg/apiserver/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/cel/environment"
@@ -23,7 +24,24 @@ func internal(d *definition) (*apiextensions.CustomResourceDefinition, field.Err
 	if err := apiextensionsv1.Convert_v1_CustomResourceDefinition_To_apiextensions_CustomResourceDefinition(d, out, nil); err != nil {
 		return nil, field.ErrorList{field.Invalid(field.NewPath("spec"), field.OmitValueType{}, err.Error())}
 	}
+	out.Spec.SelectableFields = checkable(out.Spec.SelectableFields, out.Spec.Validation)
+	for i := range out.Spec.Versions {
+		v := &out.Spec.Versions[i]
+		v.SelectableFields = checkable(v.SelectableFields, v.Schema)
+	}
 	return out, nil
+}
+
+// checkable returns no fields if their schema has no structure. Upstream's validation rejects such a
+// schema, but panics when it looks for the fields in it.
+func checkable(fields []apiextensions.SelectableField, in *apiextensions.CustomResourceValidation) []apiextensions.SelectableField {
+	if len(fields) == 0 || in == nil {
+		return fields
+	}
+	if s, _ := structuralschema.NewStructural(in.OpenAPIV3Schema); s == nil {
+		return nil
+	}
+	return fields
 }
 
 func validateDefinition(ctx context.Context, d *definition) field.ErrorList {
