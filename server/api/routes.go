@@ -186,6 +186,9 @@ func (c *call) resource() error {
 func (c *call) subresource() error {
 	res := c.endpoint.res
 	i := slices.IndexFunc(res.Subresources, func(s registry.Subresource) bool { return s.Name == c.info.Subresource })
+	if i < 0 && res.Lifetime != nil { // upstream's error for resources that are defined at run time
+		return apierrors.NewNotFound(res.GroupResource(), c.info.Name)
+	}
 	if i < 0 || res.Namespaced && c.info.Namespace == "" {
 		return errNoSuchPath()
 	}

@@ -214,7 +214,7 @@ func (c *call) admitScale(opts *metav1.UpdateOptions, before, after *autoscaling
 }
 
 func (c *call) checkScale(s *autoscalingv1.Scale) error {
-	if s.Spec.Replicas >= 0 {
+	if s.Spec.Replicas >= 0 || c.sub.Scale.ParentValidates {
 		return nil
 	}
 	return apierrors.NewInvalid(schema.GroupKind{Group: "autoscaling", Kind: "Scale"}, s.Name, field.ErrorList{

@@ -27,7 +27,7 @@ func (v *version) scale() *scale {
 func (s *scale) subresource() registry.Subresource {
 	return registry.Subresource{
 		Name: "scale", Kind: autoscalingv1.SchemeGroupVersion.WithKind("Scale"),
-		Scale: &registry.Scale{Get: s.get, Set: s.set, Missing: s.missing, ReplicasPath: s.SpecReplicasPath},
+		Scale: &registry.Scale{Get: s.get, Set: s.set, Missing: s.missing, ReplicasPath: s.SpecReplicasPath, ParentValidates: true},
 	}
 }
 

@@ -261,6 +261,8 @@ type Scale struct {
 	ReplicasPath string
 	// Missing, if not nil, reports whether the object lacks that field.
 	Missing func(Object) bool
+	// ParentValidates leaves it to the object's validation to reject a negative count.
+	ParentValidates bool
 }
 
 // Objects is the part of Store that subresources use.
