@@ -78,7 +78,7 @@ func (v *validator) fullyQualifiedName(name *resourcev1.FullyQualifiedName, fld 
 		return
 	}
 	v.qualifiedName(string(*name), fld)
-	if strings.Count(string(*name), "/") != 1 {
+	if !strings.Contains(string(*name), "/") {
 		v.invalid(fld, string(*name), "a fully qualified name must be a domain and a name separated by a slash")
 	}
 }

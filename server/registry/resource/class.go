@@ -3,22 +3,30 @@ package resource
 import (
 	"context"
 
-	corev1 "k8s.io/api/core/v1"
 	resourcev1 "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/operation"
+	"k8s.io/apimachinery/pkg/api/validate"
+	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	apiservercel "k8s.io/apiserver/pkg/cel"
 	"k8s.io/apiserver/pkg/cel/environment"
 	dracel "k8s.io/dynamic-resource-allocation/cel"
-
-	"skiff/server/registry/podspec"
 )
+
+// validateClassName accepts any prefix, as upstream does. The name that is made of it is checked.
+func validateClassName(name string, prefix bool) []string {
+	if prefix {
+		return nil
+	}
+	return apivalidation.NameIsDNSSubdomain(name, false)
+}
 
 func validateClass(ctx context.Context, c *resourcev1.DeviceClass) field.ErrorList {
 	return validateClassUpdate(ctx, c, &resourcev1.DeviceClass{})
 }
 
-func validateClassUpdate(_ context.Context, c, old *resourcev1.DeviceClass) field.ErrorList {
+func validateClassUpdate(ctx context.Context, c, old *resourcev1.DeviceClass) field.ErrorList {
 	v, fld := &validator{}, field.NewPath("spec")
 	v.stored = equality.Semantic.DeepEqual(c.Spec.Selectors, old.Spec.Selectors)
 	v.selectors(c.Spec.Selectors, fld.Child("selectors"))
@@ -26,9 +34,7 @@ func validateClassUpdate(_ context.Context, c, old *resourcev1.DeviceClass) fiel
 	list(v, c.Spec.Config, resourcev1.DeviceConfigMaxSize, fld.Child("config"), func(c *resourcev1.DeviceClassConfiguration, at *field.Path) {
 		v.configuration(&c.DeviceConfiguration, at)
 	})
-	if name := c.Spec.ExtendedResourceName; name != nil && !podspec.IsExtendedResource(corev1.ResourceName(*name)) {
-		v.invalid(fld.Child("extendedResourceName"), *name, "must be a valid extended resource name")
-	}
+	v.add(validate.ExtendedResourceName(ctx, operation.Operation{}, fld.Child("extendedResourceName"), c.Spec.ExtendedResourceName, nil)...)
 	return v.errs
 }
 

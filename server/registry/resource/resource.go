@@ -27,6 +27,7 @@ func DeviceClasses() *registry.Resource {
 		Versions: []registry.Version{{Name: "v1", New: registry.New[resourcev1.DeviceClass](), NewList: registry.New[resourcev1.DeviceClassList]()}},
 		Strategy: registry.Strategy{
 			Generation:               true,
+			ValidateName:             validateClassName,
 			Validate:                 registry.Validate(validateClass),
 			ValidateUpdate:           registry.ValidateUpdate(validateClassUpdate),
 			AllowUnconditionalUpdate: true,

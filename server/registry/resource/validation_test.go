@@ -47,6 +47,14 @@ spec:
 	wantErrors(t, validateClassUpdate(t.Context(), class, class))
 }
 
+func TestClassNames(t *testing.T) {
+	class := decode[resourcev1.DeviceClass](t, `spec: {extendedResourceName: "not valid"}`)
+	wantErrors(t, validateClass(t.Context(), class), "spec.extendedResourceName Invalid", "spec.extendedResourceName Invalid")
+	if validate := DeviceClasses().Strategy.ValidateName; validate("A", true) != nil || validate("A", false) == nil {
+		t.Error("only the name must be checked, not its prefix")
+	}
+}
+
 func TestClaim(t *testing.T) {
 	claim := decode[resourcev1.ResourceClaim](t, `
 spec:
@@ -54,7 +62,7 @@ spec:
     requests:
     - {name: a, exactly: {deviceClassName: c, adminAccess: true, tolerations: [{operator: Exists, value: v}]}}
     - {name: b, firstAvailable: [{name: s, deviceClassName: c}, {name: s, deviceClassName: c}]}
-    constraints: [{requests: [a, b/s, b/t], matchAttribute: short}]
+    constraints: [{requests: [a, b/s, b/t], matchAttribute: short}, {distinctAttribute: a/b/c}]
     config: [{opaque: {driver: a.b, parameters: [1]}}]`)
 	defaultClaim(&claim.Spec)
 	wantErrors(t, Deps{}.validateClaim(t.Context(), claim),
