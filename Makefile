@@ -120,7 +120,7 @@ test-s3: ## test backups to a bucket on a real S3 server, which is built first
 	go test -count=1 -run Bucket -v ./server/backup
 
 .PHONY: oracle
-oracle: ## compare defaults, validation, tables, patches and scheduling with upstream's code; TEST=TestObjects/pods selects a test
+oracle: ## compare validation, patches, apply, custom resources, admission and scheduling with upstream's code; TEST=TestObjects/pods selects a test
 	@scripts/oracle $(TEST)
 
 .PHONY: conformance

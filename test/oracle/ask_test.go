@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 )
 
 // oracle has the two API servers that get the same requests.
@@ -30,11 +31,30 @@ type request struct {
 	// accept and content are media types, application/json by default.
 	accept, content string
 	body            map[string]any
+	// rewrite may replace the JSON of the body, for what a map cannot express.
+	rewrite func([]byte) []byte
 	// versioned means that the request contains the resourceVersion of the stored object.
 	versioned bool
 }
 
-const mediaJSON = "application/json"
+// object is a JSON object.
+type object = map[string]any
+
+const (
+	mediaJSON  = "application/json"
+	mediaMerge = string(types.MergePatchType)
+	mediaApply = string(types.ApplyYAMLPatchType)
+)
+
+func get(path string) request { return request{method: http.MethodGet, path: path} }
+
+func post(path string, body object) request {
+	return request{method: http.MethodPost, path: path, body: body}
+}
+
+func patchOf(path, content string, body object) request {
+	return request{method: http.MethodPatch, path: path, content: content, body: body}
+}
 
 // answer is a server's response, without data that always differs between servers.
 type answer struct {
@@ -70,7 +90,7 @@ func (a answer) revision() string {
 
 func (s *server) do(t *testing.T, r request) (answer, error) {
 	raw, err := s.send(t, r)
-	if err == nil && r.versioned && raw.Code == http.StatusConflict { // a controller has written the object
+	for i := 0; i < 10 && err == nil && r.versioned && raw.Code == http.StatusConflict; i++ { // a controller has written the object
 		if err = s.refresh(t, r); err == nil {
 			raw, err = s.send(t, r)
 		}
@@ -95,8 +115,8 @@ func (s *server) do(t *testing.T, r request) (answer, error) {
 
 // refresh reads the resourceVersion of the object that r updates.
 func (s *server) refresh(t *testing.T, r request) error {
-	object, _, _ := strings.Cut(r.path, "?")
-	raw, err := s.send(t, request{method: http.MethodGet, path: object})
+	path, _, _ := strings.Cut(r.path, "?")
+	raw, err := s.send(t, request{method: http.MethodGet, path: path})
 	if err != nil {
 		return err
 	}
@@ -128,6 +148,9 @@ func (s *server) send(t *testing.T, r request) (response, error) {
 	b, err := json.Marshal(body)
 	if err != nil {
 		return response{}, err
+	}
+	if r.rewrite != nil {
+		b = r.rewrite(b)
 	}
 	req, err := http.NewRequestWithContext(t.Context(), r.method, "http://oracle"+r.path, bytes.NewReader(b))
 	if err != nil {

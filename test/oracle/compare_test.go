@@ -47,9 +47,18 @@ func compare(upstream, skiff answer) (list []difference) {
 func dropSystemFields(body map[string]any) {
 	if meta, ok := body["metadata"].(map[string]any); ok {
 		if list, ok := meta["managedFields"].([]any); ok {
+			if body["kind"] == "DaemonSet" {
+				disownTemplateGeneration(list)
+			}
 			meta["managedFields"] = managedFields(list)
 		}
 		delete(meta, "resourceVersion")
+	}
+	items, _ := body["items"].([]any)
+	for _, item := range items {
+		if item, ok := item.(object); ok {
+			dropSystemFields(item)
+		}
 	}
 }
 
@@ -75,7 +84,7 @@ func compareFailures(upstream, skiff answer) (list []difference) {
 	case len(list) > 0:
 	case upstream.code != skiff.code:
 		list = append(list, difference{fmt.Sprintf("code %d instead of %d", skiff.code, upstream.code), message(upstream), message(skiff)})
-	case len(a) == 0 && message(upstream) != message(skiff):
+	case (len(a) == 0 || upstream.code == http.StatusConflict) && wording(upstream.failure) != wording(skiff.failure):
 		list = append(list, difference{"message", message(upstream), message(skiff)})
 	}
 	return list
@@ -86,6 +95,18 @@ func message(a answer) string {
 		return "accepted"
 	}
 	return a.failure.Message
+}
+
+// unsteady matches the parts of messages that differ between equal servers: the patched object, which
+// has a revision, and the fields that do not fit a schema, of which a random one is found first.
+var unsteady = regexp.MustCompile(`(patch: Invalid value: )"(?:[^"\\]|\\.)*"|(failed to (?:create typed|convert) \w+ object \([^)]*\)|failed to prune fields)(?s:.*)`)
+
+// wording returns the reason of an error, and the sorted words of its message, because errors are
+// often collected in random order.
+func wording(s *metav1.Status) string {
+	words := strings.FieldsFunc(unsteady.ReplaceAllString(s.Message, "$1$2"), func(r rune) bool { return strings.ContainsRune(" \n,[]", r) })
+	slices.Sort(words)
+	return string(s.Reason) + " " + strings.Join(words, " ")
 }
 
 var index = regexp.MustCompile(`\[[^\]]*\]`)

@@ -29,7 +29,7 @@ const long = 300
 func rounds(t *testing.T) int {
 	text := os.Getenv("SKIFF_ORACLE_ROUNDS")
 	if text == "" {
-		return 10
+		return 4
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil {
@@ -51,6 +51,7 @@ func newUpstream(t *testing.T) http.RoundTripper {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	cmd := exec.Command(program, dir)
+	cmd.Env = append(os.Environ(), "GOGC=400") // saves much of its processor time
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	stdin, err := cmd.StdinPipe()

@@ -87,8 +87,8 @@ func manifests(t *testing.T) (all []manifest) {
 }
 
 var (
-	block  = regexp.MustCompile("(?ms)^ *```yaml\n(.*?)^ *```")
-	object = regexp.MustCompile(`(?m)^kind:`)
+	block   = regexp.MustCompile("(?ms)^ *```yaml\n(.*?)^ *```")
+	hasKind = regexp.MustCompile(`(?m)^kind:`)
 )
 
 // documents returns the manifests in a file, for Markdown those in its YAML blocks.
@@ -105,7 +105,7 @@ func documents(t *testing.T, file string) (docs []string) {
 		}
 	}
 	for _, doc := range strings.Split(text, "\n---\n") {
-		if object.MatchString(doc) {
+		if hasKind.MatchString(doc) {
 			docs = append(docs, doc)
 		}
 	}

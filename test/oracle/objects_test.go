@@ -21,13 +21,8 @@ const mediaTable = "application/json;as=Table;g=meta.k8s.io;v=v1"
 // TestObjects writes every manifest and its mutants to both API servers, and compares the
 // responses. There is a subtest for each resource: -run TestObjects/pods
 func TestObjects(t *testing.T) {
-	c := &comparison{
-		oracle:   oracle{upstream: server{RoundTripper: newUpstream(t)}, skiff: server{RoundTripper: newSkiff(t)}},
-		rounds:   rounds(t),
-		intended: readIntentions(t, "objects"),
-		enums:    enums(t),
-		seen:     map[string]bool{},
-	}
+	c := newComparison(t, "objects")
+	c.enums = enums(t)
 	c.prepare(t)
 	all := manifests(t)
 	names, complete := []string{}, 0
@@ -46,8 +41,8 @@ func TestObjects(t *testing.T) {
 			complete++
 		})
 	}
-	if complete == len(names) && c.rounds >= long {
-		c.intended.checkUsed(t)
+	if c.logCounts(t); complete == len(names) {
+		c.finish(t, "create", "update", "patch", "status", "apply", "apply status", "apply scale")
 	}
 }
 
@@ -55,16 +50,6 @@ func TestObjects(t *testing.T) {
 // "deployments.v1.apps".
 func (k kind) test() string {
 	return strings.TrimSuffix(k.Plural+"."+k.version.Name+"."+k.Group, ".")
-}
-
-// comparison is shared by the tests of all resources.
-type comparison struct {
-	oracle
-	rounds   int
-	intended intentions
-	enums    map[string][]string
-	// seen has the differences that were reported.
-	seen map[string]bool
 }
 
 // prepare creates the objects that the manifests refer to.
@@ -106,19 +91,23 @@ func (c *comparison) manifest(t *testing.T, m manifest) {
 		return
 	}
 	defer c.remove(t, m)
-	object := m.path(m.namespace(), m.meta().GetName())
-	update := func(path string, obj runtime.Object) request {
-		return request{method: http.MethodPut, path: path + "?dryRun=All", body: fields(t, obj), versioned: !m.Strategy.AllowUnconditionalUpdate}
+	path := m.path(m.namespace(), m.meta().GetName())
+	update := func(at string, obj runtime.Object) request {
+		return request{method: http.MethodPut, path: at + "?dryRun=All", body: fields(t, obj), versioned: !m.Strategy.AllowUnconditionalUpdate}
 	}
-	c.mutants(t, m, "update", func(mu *mutator) request { return update(object, mu.mutant(m.obj)) })
+	c.mutants(t, m, "update", func(mu *mutator) request { return update(path, mu.mutant(m.obj)) })
 	c.mutants(t, m, "patch", func(mu *mutator) request {
-		return request{method: http.MethodPatch, path: object + "?dryRun=All", content: string(types.StrategicMergePatchType), body: patch(t, m, mu)}
+		return request{method: http.MethodPatch, path: path + "?dryRun=All", content: string(types.StrategicMergePatchType), body: patch(t, m, mu)}
 	})
 	if m.has("status") {
-		c.mutants(t, m, "status", func(mu *mutator) request { return update(object+"/status", mu.status(m.obj)) })
-		c.mutants(t, m, "status table", func(mu *mutator) request { return asTable(update(object+"/status", mu.status(m.obj))) })
+		c.mutants(t, m, "status", func(mu *mutator) request { return update(path+"/status", mu.status(m.obj)) })
+		c.mutants(t, m, "status table", func(mu *mutator) request { return asTable(update(path+"/status", mu.status(m.obj))) })
 	}
-	c.applies(t, m, object)
+	c.applies(t, m, path, "stored")
+	if m.Plural != "namespaces" { // only a controller finishes their deletion
+		c.remove(t, m)
+		c.applies(t, m, path, "missing")
+	}
 }
 
 func (m manifest) namespace() string {
@@ -183,10 +172,10 @@ func (c *comparison) store(t *testing.T, m manifest, collection string) bool {
 }
 
 func (c *comparison) remove(t *testing.T, m manifest) {
-	object := m.path(m.namespace(), m.meta().GetName())
-	c.ask(t, request{method: http.MethodDelete, path: object + "?gracePeriodSeconds=0"})
+	path := m.path(m.namespace(), m.meta().GetName())
+	c.ask(t, request{method: http.MethodDelete, path: path + "?gracePeriodSeconds=0"})
 	c.ask(t, request{
-		method: http.MethodPatch, path: object, content: string(types.MergePatchType),
+		method: http.MethodPatch, path: path, content: string(types.MergePatchType),
 		body: map[string]any{"metadata": map[string]any{"finalizers": nil}},
 	})
 }

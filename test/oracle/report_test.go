@@ -9,15 +9,18 @@ import (
 )
 
 // check sends a request for a manifest to both servers, and reports each new difference that is not
-// intended, with the smallest body that shows it.
-func (c *comparison) check(t *testing.T, m manifest, verb string, r request) {
+// intended, with the smallest body that shows it. The request must not change anything. The result
+// is whether both servers have accepted it, with the same response.
+func (c *comparison) check(t *testing.T, m manifest, verb string, r request) bool {
 	t.Helper()
-	for _, d := range compare(c.ask(t, r)) {
+	upstream, skiff := c.ask(t, r)
+	c.count(verb, upstream)
+	differences := compare(upstream, skiff)
+	for _, d := range differences {
 		name := t.Name() + " " + verb + " " + d.what
-		if c.seen[name] || c.intended.cover(name) {
+		if !c.isNews(name) {
 			continue
 		}
-		c.seen[name] = true
 		small := r
 		small.body = runtime.DeepCopyJSON(r.body)
 		shrink(small.body, func() bool {
@@ -34,4 +37,12 @@ func (c *comparison) check(t *testing.T, m manifest, verb string, r request) {
 		}
 		t.Errorf("%s\nmade of %s\n%s %s\n%s\nupstream: %s\nskiff:    %s", name, m.file, r.method, r.path, body, d.upstream, d.skiff)
 	}
+	return upstream.body != nil && len(differences) == 0
+}
+
+// isNews reports whether a difference is neither intended nor reported already.
+func (c *comparison) isNews(name string) bool {
+	news := !c.seen[name] && !c.intended.cover(name)
+	c.seen[name] = true
+	return news
 }

@@ -25,7 +25,9 @@ import (
 	"skiff/server/authn/token"
 	"skiff/server/authz"
 	"skiff/server/authz/bootstrap"
+	"skiff/server/crd/crdtest"
 	"skiff/server/registry"
+	"skiff/server/registry/admissionregistration"
 	"skiff/server/registry/authentication"
 	"skiff/server/registry/authorization"
 	"skiff/server/registry/builtin"
@@ -37,7 +39,7 @@ import (
 )
 
 // newSkiff returns a transport to Skiff's API server in this process. It is wired like in package
-// server as far as that affects responses, but nothing else runs.
+// server as far as that affects responses, but only the controllers of custom resource definitions run.
 func newSkiff(t *testing.T) http.RoundTripper {
 	var srv *api.Server
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { srv.ServeHTTP(w, r) })
@@ -68,18 +70,17 @@ func newSkiff(t *testing.T) http.RoundTripper {
 		ServiceAccounts: informers.ServiceAccounts().Lister(), Pods: informers.Pods().Lister(),
 		Nodes: informers.Nodes().Lister(), Client: admin,
 	})}})
-	srv, err = api.New(api.Config{
+	objects := func(gr schema.GroupResource) (registry.Objects, bool) { return srv.Registry().Store(gr) }
+	srv, _ = crdtest.NewServer(t, api.Config{
 		Store: storetest.NewMemory(t),
 		Resources: builtin.Resources(builtin.Deps{
 			Core: core.Deps{
-				ServiceCIDRs: []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}, Token: issuer.Create, Authorizer: rights,
-				Objects: func(gr schema.GroupResource) (registry.Objects, bool) { return srv.Registry().Store(gr) },
+				ServiceCIDRs: []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}, Token: issuer.Create, Authorizer: rights, Objects: objects,
 			},
-			RBAC:         rbac.Deps{Rules: rights.RBAC.Resolver(), Authorizer: rights},
-			Certificates: certificates.Deps{Authorizer: rights},
-			Resource: resource.Deps{
-				Authorizer: rights, Objects: func(gr schema.GroupResource) (registry.Objects, bool) { return srv.Registry().Store(gr) },
-			},
+			RBAC:           rbac.Deps{Rules: rights.RBAC.Resolver(), Authorizer: rights},
+			Certificates:   certificates.Deps{Authorizer: rights},
+			Resource:       resource.Deps{Authorizer: rights, Objects: objects},
+			Policies:       admissionregistration.Deps{Authorizer: rights, Resource: params.Resource, Objects: objects},
 			Authentication: authentication.Deps{Tokens: users, Audiences: issuer.Audiences()},
 			Authorization:  authorization.Deps{Authorizer: rights, Rules: rights},
 		}),
@@ -92,9 +93,6 @@ func newSkiff(t *testing.T) http.RoundTripper {
 		),
 		Logger: slog.New(slog.DiscardHandler),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	t.Cleanup(srv.Shutdown)
 	if err := bootstrap.Ensure(t.Context(), admin); err != nil {
 		t.Fatal(err)

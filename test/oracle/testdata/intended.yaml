@@ -1,13 +1,27 @@
 # Intended differences from upstream for each test: a regular expression for the complete first
 # line of the report, and the reason. make oracle fails if one matches nothing.
 objects:
-- difference: 'TestObjects/customresourcedefinitions\S+ (update|patch|status|status table) .*(\.status\.|\.rows|spec\.(scope|names\.kind)|caBundle).*'
-  reason: upstream's API server establishes a stored definition, which also makes fields immutable; Skiff's controllers do not run here
-- difference: TestObjects/(apiservices|flowschemas)\S+ (update|patch|status|status table) (.* \.status\.conditions\S*|code 200 instead of 500)
+- difference: 'TestObjects/customresourcedefinitions\S+ (update|patch|status|status table|apply|apply status) .*(\.status\.|\.rows|spec\.(scope|names\.kind)|caBundle).*'
+  reason: controllers establish a stored definition at some time after a write, which also makes fields immutable
+- difference: TestObjects/(apiservices|flowschemas)\S+ (update|patch|status|status table|apply|apply status) (.* \.status\.conditions\S*|code 200 instead of 500)
   reason: controllers set these conditions at some time after a write, and the comparison runs without Skiff's
+- difference: TestObjects/(customresourcedefinitions|apiservices|flowschemas)\S+ (apply status (message|.*FieldManagerConflict \.status\..*)|.* field \.metadata\.managedFields\..* /status/.*)
+  reason: these controllers also take the fields that they set, and upstream's have the name of the executable
+- difference: TestObjects/(validatingadmissionpolicies|services)\S+ apply status (code 404 instead of \d+|missing cause.*)
+  reason: upstream creates a missing object of these kinds through its status, which it allows for no other kind
+- difference: 'TestObjects/apiservices\S+ .* FieldValueForbidden spec\.service'
+  reason: a built-in API version cannot be handed to another server
+- difference: TestObjects/jobs\S+ .* field \.metadata\.managedFields\.\S+ Update <nil> /metadata/labels/.*
+  reason: the labels that a job gets from its template have no manager, because they are copied after its selector is generated
+- difference: TestObjects/\w+reviews\S+ (create|table) field \.metadata\.managedFields.*
+  reason: reviews are not stored, so nobody manages their fields
+- difference: 'TestObjects/resourceclaim\S+ .* missing cause: \w+ (spec\.)+devices\.requests\[\]\.(exactly|firstAvailable\[\])\..*'
+  reason: if a request is refused because it has both exactly and firstAvailable, upstream also reports mistakes in them
+- difference: TestObjects/resource(slices|claim)\S+ .* field \.metadata\.(generation|managedFields\..*/(partitionTypeAttribute|skipNodeOperations).*)
+  reason: upstream drops the fields of disabled features after it has counted them as a change
 - difference: TestObjects/selfsubjectrulesreviews\S+ create field \.status\.\w+
   reason: the order of the rules is undefined, and Skiff has additional roles
-- difference: \S+ (update|patch|status|status table) (missing cause|accepted in spite of). FieldValueInvalid metadata\.generateName
+- difference: \S+ (update|patch|status|status table|apply|apply status) (missing cause|accepted in spite of). FieldValueInvalid metadata\.generateName
   reason: generateName has no effect once there is a name; upstream validates it again for some kinds
 - difference: \S+ (table|status table) field \.columnDefinitions\[\]\.(description|format)
   reason: Skiff uses the field documentation of the served version; for some kinds, upstream uses that of an older version, or none
@@ -17,12 +31,27 @@ objects:
   reason: a patch that cannot be applied to the object is the client's mistake, not an internal error
 - difference: TestObjects/pods\.v1 \S+ (code 403 instead of 500|message)
   reason: upstream looks up service accounts and classes with invalid names, and returns the resulting error; Skiff reports that they do not exist
-- difference: 'TestObjects/services\.v1 \S+ (missing cause|cause too much): .*'
+- difference: 'TestObjects/services\.v1 .+ (missing cause|cause too much): .*'
   reason: addresses and ports are allocated before the other fields are validated, so a different error may be reported if there are several
 - difference: 'TestObjects/services\.v1 \S+ refused for: ( |FieldValueInvalid spec\.ports\[\]\.nodePort)'
   reason: upstream's dry runs do not check whether node ports are in their range
 - difference: TestObjects/(validating|mutating)webhookconfigurations\S+ .* webhooks\[\]\.clientConfig\.service\.name(space)?
   reason: upstream reports the name if the namespace is missing
-- difference: TestObjects/replicationcontrollers\S+ (update|patch) warnings
+- difference: TestObjects/replicationcontrollers\S+ (update|patch|apply) warnings
   reason: upstream warns about the template that is replaced, not about the new one
+custom:
+- difference: TestCustomResources list field \.metadata\.continue
+  reason: an empty token is left out, as in the lists of built-in kinds
+- difference: 'TestCustomResources apply scale not the error: failed to (create manager for existing fields|convert new object).*'
+  reason: upstream fails to convert the scale of a custom resource when an apply changes it; Skiff does what it does for built-in kinds
+- difference: 'TestCustomResources .* (field \.metadata\.managedFields.*|FieldManagerConflict .*|message), with managers of another version.*'
+  reason: upstream lets a write take the status or spec that it cannot change from the managers of other versions, or reports conflicts with them
+- difference: 'TestCustomResources .* (field \.metadata\.managedFields.*|not the error: failed to .*), with a value of the wrong type'
+  reason: a wrong type in a field that a write does not change makes upstream fail an apply, and skip the managers of an update
+quotas:
+- difference: TestQuotasAndLimitRanges usage field \.metadata\.managedFields\..* /status/used.*
+  reason: a charge is part of the write that causes it, and not a request with a manager (docs/adr/0030-quotas-and-admission-policies.md)
+policies:
+- difference: TestPolicies scale .*, with an apply configuration
+  reason: upstream lacks the schema of a Scale, so that such a mutation always fails
 scheduling: []

@@ -1,0 +1,101 @@
+# The parts of the schemas in schemas_test.go. An example is the value that objects mostly get.
+scalars:
+- {type: string}
+- {type: string}
+- {type: string, default: one}
+- {type: string, enum: [one, two, six]}
+- {type: string, maxLength: 4, pattern: "^[a-z]*$"}
+- {type: string, format: ipv4, example: 192.0.2.1}
+- {type: string, format: date-time, example: "2001-02-03T04:05:06Z"}
+- {type: string, format: k8s-short-name}
+- {type: string, format: unheard-of}
+- {type: string, maxLength: 9, x-kubernetes-validations: [{rule: "self != 'two'", messageExpression: "'not ' + self", reason: FieldValueForbidden}]}
+- {type: string, maxLength: 9, x-kubernetes-validations: [{rule: self == oldSelf, message: is immutable}]}
+- {type: string, maxLength: 9, example: 1Gi, x-kubernetes-validations: [{rule: quantity(self).isInteger()}]}
+- {type: integer}
+- {type: integer, format: int32, minimum: 1, default: 2}
+- {type: integer, format: int64, example: 9007199254740991}
+- {type: integer, x-kubernetes-validations: [{rule: self < 3}]}
+- {type: integer, x-kubernetes-validations: [{rule: 6 / self > 1}]}
+- {type: integer, x-kubernetes-validations: [{rule: self >= oldSelf}]}
+- {type: integer, x-kubernetes-validations: [{rule: "oldSelf.hasValue() || self < 3", optionalOldSelf: true}]}
+- {type: number}
+- {type: number, maximum: 3, exclusiveMaximum: true, default: 1.0}
+- {type: boolean, default: false}
+- {x-kubernetes-int-or-string: true}
+- {x-kubernetes-int-or-string: true, anyOf: [{type: integer}, {type: string}], default: 1}
+- {x-kubernetes-preserve-unknown-fields: true}
+objects:
+- {x-kubernetes-preserve-unknown-fields: true}
+- {x-kubernetes-preserve-unknown-fields: true}
+- {x-kubernetes-map-type: atomic}
+- {minProperties: 1}
+- {not: {required: [a, b]}}
+- {x-kubernetes-validations: [{rule: "true"}]}
+maps:
+- {x-kubernetes-map-type: atomic}
+- {default: {}}
+- {x-kubernetes-validations: [{rule: "!('b' in self)"}]}
+- {x-kubernetes-validations: [{rule: "oldSelf.all(k, k in self)", message: keys cannot be removed}]}
+lists:
+- {minItems: 1}
+- {default: []}
+- {x-kubernetes-validations: [{rule: size(self) < 2, reason: FieldValueDuplicate}]}
+- {x-kubernetes-validations: [{rule: size(self) >= size(oldSelf)}]}
+roots:
+- {x-kubernetes-preserve-unknown-fields: true}
+- {x-kubernetes-validations: [{rule: "self.metadata.name != 'o3' && self.kind == 'Widget'"}]}
+- {x-kubernetes-validations: [{rule: "self.?status.?replicas.orValue(0) <= self.?spec.?replicas.orValue(2)", fieldPath: .status.replicas}]}
+- {x-kubernetes-validations: [{rule: "has(self.spec) || !has(oldSelf.spec)", reason: FieldValueRequired, fieldPath: .spec}]}
+mistakes:
+- {type: ""}
+- {type: "null"}
+- {type: array}
+- {type: object}
+- {type: text}
+- {id: a}
+- {$ref: "#/a"}
+- {$schema: "http://json-schema.org/schema#"}
+- {definitions: {a: {type: string}}}
+- {dependencies: {a: [b]}}
+- {patternProperties: {a: {type: string}}}
+- {additionalItems: true}
+- {additionalProperties: true}
+- {additionalProperties: false}
+- {additionalProperties: {type: string}}
+- {items: [{type: string}]}
+- {uniqueItems: true}
+- {nullable: true}
+- {pattern: "("}
+- {format: unheard-of}
+- {format: int32}
+- {multipleOf: 0}
+- {default: one}
+- {default: {unknown: 1}}
+- {default: [1]}
+- {enum: [1, {}]}
+- {anyOf: [{type: string}]}
+- {allOf: [{properties: {z: {minLength: 1}}}]}
+- {oneOf: [{description: a}, {default: 1}, {nullable: true}]}
+- {not: {x-kubernetes-validations: [{rule: "true"}]}}
+- {properties: {metadata: {type: object, properties: {labels: {type: object}, name: {type: string, default: a}}}}}
+- {properties: {kind: {type: integer}}}
+- {x-kubernetes-preserve-unknown-fields: false}
+- {x-kubernetes-embedded-resource: true}
+- {x-kubernetes-int-or-string: true}
+- {x-kubernetes-list-type: set}
+- {x-kubernetes-list-type: map}
+- {x-kubernetes-list-type: heap}
+- {x-kubernetes-list-map-keys: [a, a]}
+- {x-kubernetes-map-type: granular}
+- {x-kubernetes-validations: [{rule: ""}]}
+- {x-kubernetes-validations: [{rule: self.none == 1}]}
+- {x-kubernetes-validations: [{rule: "1 +"}]}
+- {x-kubernetes-validations: [{rule: "1", reason: None}]}
+- {x-kubernetes-validations: [{rule: self == oldSelf}]}
+- {x-kubernetes-validations: [{rule: "true", optionalOldSelf: true}]}
+- {x-kubernetes-validations: [{rule: "true", message: "a\nb", messageExpression: "1", fieldPath: .none}]}
+# Estimated costs: too high for one rule, and only in a list.
+- {type: array, items: {type: string}, x-kubernetes-validations: [{rule: "self.all(a, self.all(b, a.contains(b)))"}]}
+- {type: array, items: {type: string, x-kubernetes-validations: [{rule: "self.matches('^a+b+c+$')"}]}}
+- {type: array, maxItems: 1000, items: {type: integer}, x-kubernetes-validations: [{rule: "self.all(a, self.all(b, a <= b))"}]}
