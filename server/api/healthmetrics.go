@@ -34,6 +34,8 @@ func (m healthMetrics) observe(endpoint, check string, err error) {
 // handler serves /metrics/slis.
 func (m healthMetrics) handler() http.Handler {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(m.last, m.total)
+	started := prometheus.NewGauge(prometheus.GaugeOpts{Name: "process_start_time_seconds", Help: "Since when the checks are counted, in seconds since 1970."})
+	started.SetToCurrentTime()
+	registry.MustRegister(m.last, m.total, started)
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 }
