@@ -1,4 +1,4 @@
-# Upstream's specs without the label [Conformance] that concern nodes, storage and autoscaling. In each list,
+# Upstream's specs without the label [Conformance] that concern nodes, storage, autoscaling and the control plane. In each list,
 # the first entry whose expression matches the name of a spec counts. `make conformance-accept` generates
 # the table in docs/conformance.md from it.
 
@@ -21,6 +21,10 @@ areas:
   - {name: "NFS and iSCSI", specs: '^\[sig-storage\].*(\[Driver: (nfs|iscsi)|NFS)'}
   - {name: "Other volumes and drivers", specs: '^\[sig-storage\]'}
   - {name: "HorizontalPodAutoscalers", specs: '^\[sig-autoscaling\]'}
+  - {name: "Custom resources, apply, quotas, admission, watches", specs: '^\[sig-api-machinery\]'}
+  - {name: "Authentication and authorization", specs: '^\[sig-auth\]'}
+  - {name: "kubectl", specs: '^\[sig-cli\]'}
+  - {name: "Metrics", specs: '^\[sig-instrumentation\]'}
 
 # Specs that are not run.
 leftOut:
@@ -30,8 +34,10 @@ leftOut:
   - {name: "needs special hardware or a system with SELinux", specs: 'gce-localssd|\[Feature:(SELinux|GPU|DownwardAPIHugePages)|SELinux'}
   - {name: "needs SSH", specs: '\[Disruptive\]'}
   - {name: "needs the journal of systemd", specs: '\[Feature:NodeLogQuery\]'}
-  - {name: "features that are off by default", specs: '\[Feature:OffByDefault\]|\[Alpha\]'}
-  - {name: "not implemented", specs: '\[DRA\]|DynamicResourceAllocation|InPlace'}
+  - {name: "features that are off by default", specs: '\[Feature:(OffByDefault|StorageVersionAPI)\]|\[Alpha\]'}
+  - {name: "needs the images of a volume populator", specs: 'any volume data source'}
+  - {name: "measures a process that is called kubelet", specs: 'resource usage tracking'}
+  - {name: "not implemented", specs: '^\[sig-node\].*(\[DRA\]|DynamicResourceAllocation|InPlace)'}
 
 # Why specs fail or skip themselves.
 reasons:
@@ -46,6 +52,12 @@ reasons:
   - {name: "needs more nodes", specs: 'PersistentVolumes-local StatefulSet'}
   - {name: "needs the snapshot controller in a pod", specs: 'Snapshot Controller metrics'}
   - {name: "the file systems of local disks are not enlarged", specs: 'PersistentVolumes-expansion'}
-  - {name: "not run again since the cause was fixed", specs: 'cap back-off at|restart all containers on sidecar|limits.cpu/memory from pod level|user namespaced pods|HostPathType is HostPathFile|nonexistent volume subPath'}
-  - {name: "failed on an overloaded machine, and not run again", specs: 'disable liveness probes while|liveness probe after startup probe|CSI Mock volume expansion|csi-hostpath.*filesystem volmode.*multiVolume.*same volume mode.*same node'}
+  - {name: "Skiff has mounted the volume before the spec changes its driver, and keeps it attached", specs: 'AttachRequired changes from true to false'}
+  - {name: "needs cgroup v2", specs: 'Pod Level Resources'}
+  - {name: "needs pods of the controller manager or the scheduler", specs: 'Volume metrics|MetricsGrabber.*(ControllerManager|Scheduler)'}
+  - {name: "needs kube-dns-autoscaler", specs: 'DNS horizontal autoscaling'}
+  - {name: "expects the names of kube-apiserver's startup hooks", specs: 'health handlers'}
+  - {name: "kubectl's cached discovery lacks the new short name", specs: 'kubectl explain works for CR with the same resource name'}
+  - {name: "for an API version that is off", specs: 'SSR in different API groups'}
+  - {name: "disabled by upstream", specs: "can't be drowned out"}
   - {name: "not for this type of volume", specs: '\[Testpattern: |fsGroup'}

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -134,7 +137,11 @@ func emptyDir(t *testing.T, path string) string {
 func newCluster(t *testing.T) *host.Host {
 	t.Helper()
 	archive := filepath.Join(t.TempDir(), "images.tar")
-	if err := images.Write(archive, *programs); err != nil {
+	set, err := images.Build(*programs)
+	if err == nil {
+		err = set.Write(archive)
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	// Each node needs its own mounts, because specs change them.
@@ -147,10 +154,30 @@ func newCluster(t *testing.T) *host.Host {
 	agent := host.New(t, host.Config{Network: network, NodeName: "two", ResolvConf: string(resolvConf)})
 	server.Start()
 	agent.StartAgent(server)
+	mirrors := fmt.Sprintf("mirrors: {registry.k8s.io: {endpoint: [%q]}}", serveMirror(t, server, set))
 	for _, h := range []*host.Host{server, agent} {
 		h.Import(archive)
+		if err := os.WriteFile(filepath.Join(h.DataDir, "registries.yaml"), []byte(mirrors), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return server
+}
+
+// serveMirror serves the images on a host until the end of the test, and returns the URL.
+func serveMirror(t *testing.T, h *host.Host, set images.Set) string {
+	t.Helper()
+	mirror := &httptest.Server{Config: &http.Server{Handler: set}}
+	err := h.Inside(func() (err error) {
+		mirror.Listener, err = net.Listen("tcp", net.JoinHostPort(h.Addr.String(), "0"))
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	mirror.Start()
+	t.Cleanup(mirror.Close)
+	return mirror.URL
 }
 
 // startSnapshotController installs what distributions add for snapshots of CSI volumes: their definitions, and the

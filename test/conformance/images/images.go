@@ -1,7 +1,8 @@
 // Package images builds the container images that upstream's specs use, with upstream's names, so that
 // nothing has to be pulled.
 //
-//	err := images.Write(archive, "bin/conformance") // what scripts/conformance has prepared
+//	set, err := images.Build("bin/conformance") // what scripts/conformance has prepared
+//	err = set.Write(archive)
 //
 // Most of them share one layer, a small Debian with the tools that the specs use, and only differ
 // in their entry points.
@@ -77,7 +78,7 @@ func all(served []file) []image {
 		pause,
 		{is(upstream.Agnhost), debian, slices.Concat(agnhost, served), v1.Config{Entrypoint: []string{"/agnhost"}, Cmd: []string{"pause"}}},
 		{is(upstream.AgnhostPrev), debian, agnhost, v1.Config{Entrypoint: []string{"/agnhost"}, Cmd: []string{"pause"}}},
-		{is(upstream.Kitten), debian, webserver("kitten.jpg"), v1.Config{Entrypoint: []string{"/agnhost"}, Cmd: []string{"test-webserver"}}},
+		{is(upstream.Kitten), alpine, webserver("kitten.jpg"), v1.Config{Entrypoint: []string{"/agnhost"}, Cmd: []string{"test-webserver"}}},
 		{is(upstream.Nautilus), debian, webserver("nautilus.jpg"), v1.Config{Entrypoint: []string{"/agnhost"}, Cmd: []string{"test-webserver"}}},
 		{is(upstream.APIServer), debian, []file{program("sample-apiserver", "sample-apiserver")}, v1.Config{Entrypoint: []string{"/sample-apiserver"}}},
 		{is(upstream.Etcd), debian, []file{program("etcd", "usr/local/bin/etcd")}, v1.Config{Cmd: []string{"/usr/local/bin/etcd"}}},
@@ -133,44 +134,46 @@ func applets(root string) (links []file, err error) {
 	}
 }
 
-// Write creates an archive of all images in the format of `docker save`. The directory contains the
-// programs and the lowest layers.
-func Write(archive, programs string) error {
+// Set contains images by their names.
+type Set map[name.Tag]v1.Image
+
+// Build returns all images. The directory contains the programs and the lowest layers.
+func Build(programs string) (Set, error) {
 	bases := map[string]v1.Layer{}
 	for _, base := range []string{debian, alpine} {
 		layer, err := tarball.LayerFromFile(filepath.Join(programs, base))
 		if err != nil {
-			return fmt.Errorf("read a root file system: %w", err)
+			return nil, fmt.Errorf("read a root file system: %w", err)
 		}
 		bases[base] = layer
 	}
 	small, err := pause.make(nil, programs)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	served, err := registry(small, "pause", "testing")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	others, err := csi(programs)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	made := map[name.Tag]v1.Image{}
+	made := Set{}
 	for _, i := range append(all(served), others...) {
 		tag, err := name.NewTag(i.name)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if made[tag], err = i.make(bases[i.base], programs); err != nil {
-			return fmt.Errorf("create image %s: %w", tag, err)
+			return nil, fmt.Errorf("create image %s: %w", tag, err)
 		}
 	}
-	if err := os.MkdirAll(filepath.Dir(archive), 0o755); err != nil {
-		return err
-	}
-	return tarball.MultiWriteToFile(archive, made)
+	return made, nil
 }
+
+// Write creates an archive of the images in the format of `docker save`.
+func (s Set) Write(archive string) error { return tarball.MultiWriteToFile(archive, s) }
 
 // make creates the image on top of a layer, which is nil for an image from scratch.
 func (i image) make(base v1.Layer, programs string) (v1.Image, error) {
