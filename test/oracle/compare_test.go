@@ -99,7 +99,7 @@ func message(a answer) string {
 
 // unsteady matches the parts of messages that differ between equal servers: the patched object, which
 // has a revision, and the fields that do not fit a schema, of which a random one is found first.
-var unsteady = regexp.MustCompile(`(patch: Invalid value: )"(?:[^"\\]|\\.)*"|(failed to (?:create typed|convert) \w+ object \([^)]*\)|failed to prune fields)(?s:.*)`)
+var unsteady = regexp.MustCompile(`(patch: Invalid value: )"(?:[^"\\]|\\.)*"|(failed to (?:create typed|convert) \w+ object(?: \([^)]*\))?|failed to prune fields)(?s:.*)`)
 
 // wording returns the reason of an error, and the sorted words of its message, because errors are
 // often collected in random order.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -131,6 +132,8 @@ func (s *sequence) same(verb string, r request) bool {
 			s.t.Fatal(err)
 		}
 	}
+	slices.Sort(upstream.warnings) // schemas are walked in random order
+	slices.Sort(skiff.warnings)
 	differences := compare(upstream, skiff)
 	if len(differences) == 0 && upstream.failure != nil && wording(upstream.failure) != wording(skiff.failure) {
 		differences = []difference{{"message", message(upstream), message(skiff)}}
