@@ -76,8 +76,13 @@ func (l *loop) process(ctx context.Context, key string) {
 		}
 	default:
 		delay := l.queue.retry(key)
+		level := slog.LevelWarn
+		// A full quota or a policy rejects a tenant's object for as long as the tenant likes.
+		if apierrors.IsForbidden(err) && delay > baseRetryDelay {
+			level = slog.LevelDebug
+		}
 		if !isExpected(err) {
-			l.log.Warn("reconcile failed, will retry", "key", key, "after", delay, "err", err)
+			l.log.Log(ctx, level, "reconcile failed, will retry", "key", key, "after", delay, "err", err)
 		}
 	}
 }

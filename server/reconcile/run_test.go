@@ -87,6 +87,16 @@ func TestConflictsAreQuiet(t *testing.T) {
 	}
 }
 
+func TestRejectionsAreLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	run(t, &log, func(context.Context, string) (reconcile.Result, error) {
+		return reconcile.Result{}, apierrors.NewForbidden(schema.GroupResource{}, "a", errors.New("exceeded quota"))
+	})
+	if strings.Count(log.String(), "exceeded quota") != 1 {
+		t.Errorf("logged:\n%s", &log)
+	}
+}
+
 func TestPanicsAreRetriedAndLogged(t *testing.T) {
 	var log strings.Builder
 	n := 0
