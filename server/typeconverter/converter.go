@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 	"weak"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -14,6 +15,10 @@ import (
 	"sigs.k8s.io/structured-merge-diff/v6/schema"
 	"sigs.k8s.io/structured-merge-diff/v6/typed"
 )
+
+// keepTime is how long the type of a custom resource is kept. Most are written once in a long while,
+// and for the others, making it again now and then costs next to nothing.
+const keepTime = 5 * time.Minute
 
 // Converter is the managedfields.TypeConverter of one version of a kind. It does not look at the
 // kind of the objects that it converts. It is safe for concurrent use.
@@ -55,6 +60,7 @@ func (c *Converter) load() (*Type, error) {
 	if err != nil {
 		return nil, err
 	}
+	time.AfterFunc(keepTime, func() { c.loaded.Store(nil) })
 	return ofSchema(s)
 }
 

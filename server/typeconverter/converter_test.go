@@ -3,6 +3,8 @@ package typeconverter_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -62,4 +64,20 @@ func lastField(c *typeconverter.Converter, obj runtime.Object) string {
 	}
 	all := set.String()
 	return all[strings.LastIndexByte(all, '\n')+1:]
+}
+
+func TestCustomTypesAreDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		loads := 0
+		c := typeconverter.New(registry.New[unstructured.Unstructured](), func() (*spec.Schema, error) { loads++; return nil, nil })
+		for _, pause := range []time.Duration{time.Second, time.Hour, time.Hour} {
+			if _, err := c.Type(); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(pause)
+		}
+		if loads != 2 {
+			t.Errorf("the schema was read %d times, want twice", loads)
+		}
+	})
 }
