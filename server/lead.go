@@ -153,6 +153,7 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 		ClusterDNS:               cfg.dnsAddresses(),
 		ClusterInfo:              clusterinfocontroller.Config{Info: l.clusterInfo, Changed: l.infoChanged},
 		DiscoveryChanged:         l.aggregator.DiscoveryChanged(),
+		IsAggregated:             l.aggregator.Serves,
 		Aggregation:              l.aggregation(),
 		NodeApproval:             l.nodeApproval(),
 		NodeKeys:                 l.nodeKeys.Informer,

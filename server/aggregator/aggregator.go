@@ -160,6 +160,13 @@ func (a *Aggregator) Proxy(ctx context.Context, gv schema.GroupVersion) (api.Pro
 	return nil, nil
 }
 
+// Serves reports whether requests for a group version go to an aggregated API server.
+func (a *Aggregator) Serves(gv schema.GroupVersion) bool {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return a.backends[gv] != nil
+}
+
 // Merge implements api.Aggregator.
 func (a *Aggregator) Merge(ctx context.Context, docs *discovery.Documents) error {
 	if err := a.waitForSync(ctx); err != nil {

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/cache"
@@ -127,6 +128,8 @@ type Deps struct {
 	APIServer kubernetesservice.Config
 	// DiscoveryChanged, if not nil, receives a value when an aggregated API server has other resources.
 	DiscoveryChanged <-chan struct{}
+	// IsAggregated, if not nil, reports whether such a server serves a group version.
+	IsAggregated func(schema.GroupVersion) bool
 	// Aggregation is nil if the API server ignores APIServices.
 	Aggregation *Aggregation
 }
@@ -210,8 +213,8 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		namespace.New(d.Client, d.Metadata, d.Informers, d.Clock),
 		garbagecollector.New(garbagecollector.Config{
 			Discovery: d.Client.Discovery(), Metadata: d.Metadata, Shared: sharedInformers(d.Informers), Usage: d.CustomResources,
-			DiscoveryChanged: d.DiscoveryChanged,
-			Events:           ev("garbage-collector-controller"), Clock: d.Clock, Logger: d.Logger,
+			DiscoveryChanged: d.DiscoveryChanged, Aggregated: d.IsAggregated,
+			Events: ev("garbage-collector-controller"), Clock: d.Clock, Logger: d.Logger,
 		}),
 	}
 	list = append(list, flowschema.New(d.Client, d.Informers, d.Clock)...)

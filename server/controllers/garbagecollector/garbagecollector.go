@@ -39,7 +39,9 @@ type Config struct {
 	Discovery discovery.DiscoveryInterface
 	// DiscoveryChanged, if not nil, receives a value when an aggregated API server has other resources.
 	DiscoveryChanged <-chan struct{}
-	Metadata         metadata.Interface
+	// Aggregated, if not nil, reports whether an aggregated API server serves a group version.
+	Aggregated func(schema.GroupVersion) bool
+	Metadata   metadata.Interface
 	// Shared contains the process's shared informers by resource.
 	Shared map[schema.GroupVersionResource]cache.SharedIndexInformer
 	// Usage may be nil. Then all custom resources are monitored.
@@ -68,6 +70,9 @@ func (allUsed) Unused(schema.GroupResource) bool              { return false }
 func New(cfg Config) reconcile.Controller {
 	if cfg.Usage == nil {
 		cfg.Usage = allUsed{}
+	}
+	if cfg.Aggregated == nil {
+		cfg.Aggregated = func(schema.GroupVersion) bool { return false }
 	}
 	c := &collector{
 		Config: cfg, graph: newGraph(), monitors: map[schema.GroupVersionResource]*monitor{},
@@ -117,7 +122,7 @@ type resource struct {
 // changed updates the graph after a change of an object.
 func (c *collector) changed(gvr schema.GroupVersionResource, old, new metav1.Object, enqueue func(string)) {
 	if old != nil && (new == nil || new.GetUID() != old.GetUID()) {
-		c.graph.remove(old.GetUID(), enqueue)
+		c.graph.remove(identity{gvr.Group, old.GetUID()}, enqueue)
 		old = nil
 	}
 	if new == nil || !reconcile.IsAddressable(new.GetNamespace(), new.GetName()) {

@@ -27,9 +27,21 @@ type graph struct {
 	mu         sync.Mutex
 	nodes      map[types.UID]*node
 	dependents map[types.UID]map[types.UID]*node
-	// absent contains the UIDs of recently deleted owners.
-	absent map[types.UID]bool
-	order  []types.UID
+	// sizes has the bytes that the nodes of each group version take.
+	sizes map[schema.GroupVersion]int
+	// absent contains recently deleted owners.
+	absent map[identity]bool
+	order  []identity
+}
+
+// identity identifies an object, even if an aggregated server uses the UID of another one.
+type identity struct {
+	group string
+	uid   types.UID
+}
+
+func identityOf(r metav1.OwnerReference) identity {
+	return identity{schema.FromAPIVersionAndKind(r.APIVersion, r.Kind).Group, r.UID}
 }
 
 // absentLimit is the number of deleted owners to remember. For others, the collector asks the API
@@ -37,7 +49,10 @@ type graph struct {
 const absentLimit = 500
 
 func newGraph() *graph {
-	return &graph{nodes: map[types.UID]*node{}, dependents: map[types.UID]map[types.UID]*node{}, absent: map[types.UID]bool{}}
+	return &graph{
+		nodes: map[types.UID]*node{}, dependents: map[types.UID]map[types.UID]*node{},
+		sizes: map[schema.GroupVersion]int{}, absent: map[identity]bool{},
+	}
 }
 
 // put updates an object in the graph and enqueues what must be reconciled: the object if its owners
@@ -117,6 +132,7 @@ func (g *graph) enqueueUnblocked(old, n *node, enqueue func(string)) {
 
 func (g *graph) link(n *node) {
 	g.nodes[n.uid] = n
+	g.sizes[n.gvr.GroupVersion()] += n.size()
 	for _, r := range n.owners {
 		if g.dependents[r.UID] == nil {
 			g.dependents[r.UID] = map[types.UID]*node{}
@@ -128,6 +144,10 @@ func (g *graph) link(n *node) {
 // unlink removes n and, unless enqueue is nil, enqueues the owners that waited for it.
 func (g *graph) unlink(n *node, enqueue func(string)) {
 	delete(g.nodes, n.uid)
+	gv := n.gvr.GroupVersion()
+	if g.sizes[gv] -= n.size(); g.sizes[gv] == 0 {
+		delete(g.sizes, gv)
+	}
 	for _, r := range n.owners {
 		delete(g.dependents[r.UID], n.uid)
 		if len(g.dependents[r.UID]) == 0 {
@@ -140,32 +160,32 @@ func (g *graph) unlink(n *node, enqueue func(string)) {
 }
 
 // remove removes a deleted object and enqueues its dependents.
-func (g *graph) remove(uid types.UID, enqueue func(string)) {
+func (g *graph) remove(id identity, enqueue func(string)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if n := g.nodes[uid]; n != nil {
+	if n := g.nodes[id.uid]; n != nil && n.gvr.Group == id.group {
 		g.unlink(n, enqueue)
 	}
-	deps := g.dependents[uid]
+	deps := g.dependents[id.uid]
 	if len(deps) == 0 {
 		return
 	}
-	g.markAbsent(uid)
+	g.markAbsent(id)
 	for d := range deps {
 		enqueue(string(d))
 	}
 }
 
-func (g *graph) markAbsent(uid types.UID) {
-	if g.absent[uid] {
+func (g *graph) markAbsent(id identity) {
+	if g.absent[id] || len(id.uid) > maxUIDLength {
 		return
 	}
 	if len(g.order) >= absentLimit {
 		delete(g.absent, g.order[0])
 		g.order = g.order[1:]
 	}
-	g.absent[uid] = true
-	g.order = append(g.order, uid)
+	g.absent[id] = true
+	g.order = append(g.order, id)
 }
 
 func (g *graph) node(uid types.UID) *node {
@@ -174,10 +194,10 @@ func (g *graph) node(uid types.UID) *node {
 	return g.nodes[uid]
 }
 
-func (g *graph) isAbsent(uid types.UID) bool {
+func (g *graph) isAbsent(id identity) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.absent[uid]
+	return g.absent[id]
 }
 
 // dependentsOf returns the owner's dependents. It ignores references from other namespaces, which
@@ -228,7 +248,7 @@ func (g *graph) replaced(gvr schema.GroupVersionResource, isKind func(metav1.Own
 	}
 	g.mu.Unlock()
 	for _, uid := range gone {
-		g.remove(uid, enqueue)
+		g.remove(identity{gvr.Group, uid}, enqueue)
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -33,6 +32,9 @@ type monitor struct {
 	cancel  context.CancelFunc
 	started time.Time
 	synced  atomic.Bool
+	// listed is the size of the pages of the current list, if they come from an aggregated server.
+	listed atomic.Int64
+	warn   sync.Once
 }
 
 // Add implements cache.ReflectorStore.
@@ -45,7 +47,7 @@ func (m *monitor) Update(obj any) error {
 		return fmt.Errorf("monitor %s: unexpected object type %T", m.res.gvr, obj)
 	}
 	m.rediscover()
-	m.c.changed(m.res.gvr, nil, o, m.enqueue)
+	m.put(o)
 	return nil
 }
 
@@ -66,7 +68,7 @@ func (m *monitor) Replace(objs []any, _ string) error {
 	for _, obj := range objs {
 		if o, ok := obj.(metav1.Object); ok {
 			have[o.GetUID()] = true
-			m.c.changed(m.res.gvr, nil, o, m.enqueue)
+			m.put(o)
 		}
 	}
 	m.c.graph.replaced(m.res.gvr, func(r metav1.OwnerReference) bool {
@@ -94,7 +96,7 @@ func (m *monitor) rediscover() {
 func (m *monitor) run(ctx context.Context) {
 	client := m.c.Metadata.Resource(m.res.gvr)
 	lw := &cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return client.List(ctx, o) },
+		ListWithContextFunc: m.list,
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
 			return client.Watch(ctx, o)
 		},
@@ -128,13 +130,8 @@ func (c *collector) discover(ctx context.Context, wg *sync.WaitGroup, enqueue re
 	if err == nil {
 		err = perr
 	}
-	kinds, resources := map[schema.GroupVersionKind]resource{}, map[schema.GroupVersionResource]resource{}
+	kinds, resources := map[schema.GroupVersionKind]resource{}, c.collectable(preferred)
 	each(lists, func(r resource, _ metav1.Verbs) { kinds[r.kind] = r })
-	each(preferred, func(r resource, verbs metav1.Verbs) {
-		if slices.Contains(verbs, "delete") && slices.Contains(verbs, "list") && slices.Contains(verbs, "watch") && !ignoredResources[r.gvr.GroupResource()] {
-			resources[r.gvr] = r
-		}
-	})
 	c.Usage.Poll(ctx) // for resources that were defined during the discovery
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,6 +155,26 @@ func (c *collector) discover(ctx context.Context, wg *sync.WaitGroup, enqueue re
 		c.graph.each(func(key string) { enqueue(key, 0) })
 	}
 	return err
+}
+
+// collectable returns the resources whose objects the collector looks after.
+func (c *collector) collectable(lists []*metav1.APIResourceList) map[schema.GroupVersionResource]resource {
+	var all []resource
+	each(lists, func(r resource, verbs metav1.Verbs) {
+		if slices.Contains(verbs, "delete") && slices.Contains(verbs, "list") && slices.Contains(verbs, "watch") && !ignoredResources[r.gvr.GroupResource()] {
+			all = append(all, r)
+		}
+	})
+	// The limit must leave out the same ones each time.
+	slices.SortFunc(all, func(a, b resource) int { return strings.Compare(a.gvr.Resource, b.gvr.Resource) })
+	resources, counts := map[schema.GroupVersionResource]resource{}, map[schema.GroupVersion]int{}
+	for _, r := range all {
+		gv := r.gvr.GroupVersion()
+		if counts[gv]++; counts[gv] <= maxAggregatedResources || !c.Aggregated(gv) {
+			resources[r.gvr] = r
+		}
+	}
+	return resources
 }
 
 // updateMonitors makes the monitors match the resources. The caller holds c.mu.

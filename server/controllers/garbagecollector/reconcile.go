@@ -94,6 +94,9 @@ func (c *collector) getLive(ctx context.Context, n *node) (*metav1.PartialObject
 func (c *collector) orphanDependents(ctx context.Context, n *node) error {
 	var errs []error
 	for _, d := range c.graph.dependentsOf(n) {
+		if !c.mayOrphan(n, d) {
+			continue
+		}
 		if err := c.dropOwners(ctx, d, map[types.UID]bool{n.uid: true}); reconcile.IsUnserved(err) {
 			errs = append(errs, fmt.Errorf("orphaning %s failed: its version is no longer served", d))
 		} else if err != nil && !apierrors.IsNotFound(err) {
@@ -241,7 +244,7 @@ func (c *collector) classify(ctx context.Context, n *node, refs []metav1.OwnerRe
 
 // owner returns the object that r refers to, or nil if it does not exist.
 func (c *collector) owner(ctx context.Context, n *node, r metav1.OwnerReference) (metav1.Object, error) {
-	if c.graph.isAbsent(r.UID) {
+	if c.graph.isAbsent(identityOf(r)) {
 		return nil, nil
 	}
 	res, err := c.resourceOf(r)
