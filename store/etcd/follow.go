@@ -128,11 +128,16 @@ func (s *Store) applyBatch(kv *mvccpb.KeyValue, ops []store.Op) error {
 // before that request was sent.
 func (s *Store) catchUp(r *pb.RangeResponse, had int64) error {
 	if len(r.Kvs) == 0 || r.Kvs[0].ModRevision < had {
-		err := fmt.Errorf("%w: etcd has lost changes", errDiverged)
-		s.restartWatch(err)
-		return unavailableError{err}
+		return s.lostChanges()
 	}
 	return s.awaitHead(r.Kvs[0].ModRevision)
+}
+
+// lostChanges has the replica loaded again, and returns the error for the request that has noticed.
+func (s *Store) lostChanges() error {
+	err := fmt.Errorf("%w: etcd has lost changes", errDiverged)
+	s.restartWatch(err)
+	return unavailableError{err}
 }
 
 // awaitHead waits until the replica has the head of an etcd revision.

@@ -115,13 +115,17 @@ func drain[T any](from <-chan T, to []T) []T {
 // sync waits until the replica has etcd's current head.
 func (s *Store) sync(ctx context.Context) error {
 	s.mu.Lock()
-	had := s.headAt
+	had, position := s.headAt, s.position
 	s.mu.Unlock()
 	r, err := retry(ctx, func(ctx context.Context) (*pb.RangeResponse, error) {
 		return s.kv.Range(ctx, &pb.RangeRequest{Key: s.keys.of(headKey), KeysOnly: true})
 	})
 	if err != nil {
 		return unavailableError{err}
+	}
+	// If etcd has gone back to a state with the same head, the watch waits for later revisions than it has.
+	if had > 0 && (r.Header.Revision < position || len(r.Kvs) > 0 && r.Kvs[0].ModRevision > had && r.Kvs[0].ModRevision <= position) {
+		return s.lostChanges()
 	}
 	return s.catchUp(r, had)
 }

@@ -12,6 +12,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"skiff/store"
 	"skiff/store/mvcc"
@@ -117,7 +119,7 @@ func (r *replica) unset(key string) error {
 	return nil
 }
 
-// pageSize is the number of keys in one response while the replica is loaded.
+// pageSize is the largest number of keys in one response while the replica is loaded.
 const pageSize = 500
 
 // fetch reads all keys at one revision of etcd.
@@ -125,7 +127,7 @@ func (s *Store) fetch(ctx context.Context) (replica, *mvcc.Table, error) {
 	r, table := replica{servers: map[string]registration{}, alive: map[string]string{}}, mvcc.NewTable()
 	request := &pb.RangeRequest{Key: s.keys.of(""), RangeEnd: s.keys.end(), Limit: pageSize}
 	for {
-		page, err := retry(ctx, func(ctx context.Context) (*pb.RangeResponse, error) { return s.kv.Range(ctx, request) })
+		page, err := s.fetchPage(ctx, request)
 		if err != nil {
 			return r, nil, err
 		}
@@ -150,6 +152,25 @@ func (s *Store) fetch(ctx context.Context) (replica, *mvcc.Table, error) {
 		}
 		request.Key = append(page.Kvs[len(page.Kvs)-1].Key, 0)
 	}
+}
+
+// fetchPage reads the next keys, and adapts the request's limit. etcd cannot limit the bytes, and a page
+// of large objects, such as definitions of custom resources, may never arrive in time.
+func (s *Store) fetchPage(ctx context.Context, request *pb.RangeRequest) (*pb.RangeResponse, error) {
+	return retry(ctx, func(ctx context.Context) (*pb.RangeResponse, error) {
+		page, err := s.kv.Range(ctx, request)
+		switch {
+		case status.Code(err) == codes.DeadlineExceeded:
+			request.Limit = max(request.Limit/16, 1)
+		case err == nil:
+			size := 1
+			for _, kv := range page.Kvs {
+				size += len(kv.Value)
+			}
+			request.Limit = min(max(request.Limit*batchBytes/int64(size), 1), 2*request.Limit, pageSize)
+		}
+		return page, err
+	})
 }
 
 // load replaces the replica with the contents of etcd. All watchers must list again.

@@ -16,6 +16,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"skiff/store"
 	"skiff/store/cluster"
@@ -93,7 +96,8 @@ func TestServers(t *testing.T) {
 	e := etcdtest.Start(t, "http")
 	for name, test := range map[string]func(*testing.T, string){
 		"Linearizable": testLinearizable, "Leadership": testLeadership, "Membership": testMembership, "Limits": testLimits,
-		"Backup": testBackup, "Purge": testPurge, "Tampering": testTampering,
+		"Backup": testBackup, "Purge": testPurge, "Tampering": testTampering, "LargePages": testLargePages, "SameHead": testSameHead,
+		"Compacted": testCompacted,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, e.Address) })
 	}
@@ -262,6 +266,56 @@ func testTampering(t *testing.T, address string) {
 		t.Errorf("watch: %v", err)
 	}
 	wantSame(t, all(t, s), nil)
+}
+
+// testLargePages joins through a network that is too slow for responses with more than 40 keys.
+func testLargePages(t *testing.T, address string) {
+	a := open(t, config(t, address, "a"))
+	for i := range 60 {
+		put(t, a, fmt.Sprint("definitions/", i), strings.Repeat("x", 50<<10))
+	}
+	cfg := config(t, address, "b")
+	cfg.Cluster = a.Cluster()
+	slow := func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		err := call(ctx, method, request, reply, conn, opts...)
+		if page, ok := reply.(*pb.RangeResponse); ok && len(page.Kvs) > 40 {
+			return status.Error(codes.DeadlineExceeded, "too slow")
+		}
+		return err
+	}
+	cfg.dialOptions = []grpc.DialOption{grpc.WithUnaryInterceptor(slow)}
+	wantSame(t, all(t, open(t, cfg)), all(t, a))
+}
+
+// testSameHead pretends that etcd has lost changes that are not part of a write, such as sessions.
+func testSameHead(t *testing.T, address string) {
+	s := open(t, config(t, address, "a"))
+	put(t, s, "pods/p", "1")
+	s.mu.Lock()
+	s.position += 1000
+	s.stopWatch(nil)
+	s.mu.Unlock()
+	until(t, s, func() bool { return s.loads > 1 })
+	put(t, s, "pods/p", "2")
+}
+
+// testCompacted compacts changes that a server has missed.
+func testCompacted(t *testing.T, address string) {
+	a := open(t, config(t, address, "a"))
+	b := join(t, address, "b", a)
+	until(t, b, func() bool { return b.alive["b"] != "" })
+	b.mu.Lock()
+	b.stopWatch(nil)
+	put(t, a, "pods/p", "1")
+	put(t, a, "pods/q", "1")
+	err := a.Purge(t.Context(), 1)
+	b.mu.Unlock()
+	if err != nil {
+		t.Fatal(err)
+	}
+	until(t, b, func() bool { return b.loads > 1 })
+	put(t, b, "pods/r", "1")
+	wantSame(t, all(t, b), all(t, a))
 }
 
 // TestOutage stops etcd, and brings it back with an earlier state.
