@@ -2,17 +2,23 @@ package transcode_test
 
 import (
 	"encoding/json"
+	"errors"
+	"maps"
 	"math/rand"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/client-go/kubernetes/scheme"
+	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
+	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
 	"sigs.k8s.io/randfill"
 
 	"skiff/server/transcode"
@@ -40,6 +46,8 @@ func filler(seed int64) *randfill.Filler {
 		},
 		func(v *intstr.IntOrString, c randfill.Continue) { *v = intstr.Parse(one(c, "0", "-1", "", "5%")) },
 		func(e *runtime.RawExtension, c randfill.Continue) { e.Raw = []byte(one(c, `{ "a": 1 }`, `{}`)) },
+		func(j *apiextensionsv1.JSON, c randfill.Continue) { j.Raw = []byte(one(c, `{ "a": "<" }`, `1`, ``)) },
+		func(**float64, randfill.Continue) {}, // schemas with these are decoded
 		func(f *metav1.FieldsV1, c randfill.Continue) {
 			f.SetRawString(one(c, `{}`, `{"f:a":{".":{},"k:{\"b\":1}":{}},"f:b":{}}`, `{ }`, `{"f:<":{}}`, `{"a":1}`))
 		},
@@ -59,8 +67,13 @@ func decoded(t reflect.Type, value []byte, typ metav1.TypeMeta) ([]byte, error) 
 
 // TestLikeDecoding compares random objects of all kinds.
 func TestLikeDecoding(t *testing.T) {
-	compared := 0
-	for kind, goType := range scheme.Scheme.AllKnownTypes() {
+	compared, others := 0, runtime.NewScheme()
+	if err := errors.Join(apiextensionsv1.AddToScheme(others), apiregistrationv1.AddToScheme(others), metricsv1beta1.AddToScheme(others)); err != nil {
+		t.Fatal(err)
+	}
+	kinds := maps.Clone(scheme.Scheme.AllKnownTypes())
+	maps.Copy(kinds, others.AllKnownTypes())
+	for kind, goType := range kinds {
 		for seed := range int64(10) {
 			obj, ok := reflect.New(goType).Interface().(object)
 			if !ok {
@@ -94,7 +107,8 @@ func TestLikeDecoding(t *testing.T) {
 
 // TestBrokenFields checks that managed fields cannot end a document early or make it invalid.
 func TestBrokenFields(t *testing.T) {
-	for _, raw := range []string{`{`, `{}}`, `{},"a":{}`, `{"a":{}"b":{}}`, `{"a":{},}`, `{,"a":{}}`, `{"a\":{}}`, `{"a":{}`, `{{}}`} {
+	tooDeep := strings.Repeat(`{"a":`, 10001) + `{}` + strings.Repeat(`}`, 10001)
+	for _, raw := range []string{`{`, `{}}`, `{},"a":{}`, `{"a":{}"b":{}}`, `{"a":{},}`, `{,"a":{}}`, `{"a\":{}}`, `{"a":{}`, `{{}}`, tooDeep} {
 		pod := &corev1.Pod{}
 		pod.ManagedFields = []metav1.ManagedFieldsEntry{{FieldsV1: metav1.NewFieldsV1(raw)}}
 		value, err := pod.Marshal()

@@ -107,7 +107,7 @@ func isPlainSet(js []byte) bool {
 			}
 			i++
 		}
-		if i = skipKey(js, i); i < 0 {
+		if i = skipKey(js, i); i < 0 || depth > maxDepth {
 			return false
 		}
 		depth++
