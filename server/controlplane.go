@@ -50,6 +50,7 @@ import (
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/apiservices"
 	"skiff/server/reconcile/events"
+	"skiff/server/registry"
 	"skiff/server/registry/admissionregistration"
 	"skiff/server/registry/authentication"
 	"skiff/server/registry/authorization"
@@ -169,34 +170,11 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 
 func (cp *controlPlane) makeAPI() error {
 	cfg, p := cp.cfg, cp.state.pki
-	keys := p.AccountKeys()
-	issuer, err := token.NewIssuer(token.Config{
-		Issuers: cfg.Authentication.ServiceAccountIssuers(cfg.ClusterDomain), Key: keys.Sign, OldKeys: keys.Others, MaxExpiration: cfg.Authentication.MaxTokenExpiration,
-	})
-	if err != nil {
-		return err
-	}
-	cp.issuer = issuer
-	if cp.external, err = cp.cfg.Authentication.External(cfg.ClusterDomain, issuer); err != nil {
-		return err
-	}
 	joining := join.NewAuthenticator(cp.admin.CoreV1().Secrets(join.Namespace), time.Now)
-	cp.users = authn.New(authn.Config{
-		ClientCA: p.Client.Pool, Revoked: cp.nodeKeys.Revoked, FrontProxyCA: p.FrontProxy.Pool, Audiences: issuer.Audiences(),
-		Anonymous: true, AnonymousPaths: cp.external.AnonymousPaths,
-		// External authenticators come last, because they may be slow.
-		Tokens: append([]authenticator.Token{issuer.Verifier(token.CachedGetter{
-			ServiceAccounts: cp.informers.ServiceAccounts().Lister(), Pods: cp.informers.Pods().Lister(), Nodes: cp.informers.Nodes().Lister(), Client: cp.admin,
-		}), joining}, cp.external.Tokens...),
-	})
-	webhooks, err := cfg.Authorization.Webhooks()
-	if err != nil {
+	if err := cp.makeAuthentication(joining); err != nil {
 		return err
 	}
-	rights, err := authz.New(authz.Config{
-		Webhooks:  webhooks,
-		Informers: cp.informers, Client: cp.admin, AlwaysAllowPaths: []string{"/healthz", "/livez", "/readyz", join.AuthoritiesPath, join.ServersPath},
-	})
+	rights, err := cp.authorizer()
 	if err != nil {
 		return err
 	}
@@ -208,7 +186,7 @@ func (cp *controlPlane) makeAPI() error {
 		return err
 	}
 	cp.makeCARotation()
-	published, err := issuer.Discovery(cfg.Authentication.JWKSURI, cp.addrs.hostPort)
+	published, err := cp.issuer.Discovery(cfg.Authentication.JWKSURI, cp.addrs.hostPort)
 	if err != nil {
 		return err
 	}
@@ -225,22 +203,9 @@ func (cp *controlPlane) makeAPI() error {
 	}
 	cp.crds = cp.customResources()
 	cp.api, err = api.New(api.Config{
-		Store:     cp.state.keys.Store(),
-		Installer: cp.crds,
-		Resources: builtin.Resources(builtin.Deps{
-			Core: core.Deps{
-				ServiceCIDRs: cfg.ServiceCIDRs, ServiceOwners: cfg.serviceOwners(), ReservedPorts: cfg.reservedPorts(), Nodes: cp.nodes,
-				Components: cp.components, Token: issuer.Create, Authorizer: rights, Objects: cp.objects,
-			},
-			RBAC:           rbac.Deps{Rules: rights.RBAC.Resolver(), Authorizer: rights},
-			Certificates:   certificates.Deps{Authorizer: rights},
-			Resource:       resource.Deps{Authorizer: rights, Objects: cp.objects},
-			RuntimeConfig:  cfg.API.RuntimeConfig,
-			Authentication: authentication.Deps{Tokens: cp.users, Audiences: issuer.Audiences()},
-			Authorization:  authorization.Deps{Authorizer: rights, Rules: rights},
-			Policies:       admissionregistration.Deps{Authorizer: rights, Resource: cp.policyParams.Resource, Objects: cp.objects},
-			Metrics:        metrics.Deps{Nodes: cp.informers.Nodes().Lister(), Pods: cp.informers.Pods().Lister(), Connect: cp.nodes},
-		}),
+		Store:         cp.state.keys.Store(),
+		Installer:     cp.crds,
+		Resources:     cp.resources(rights),
 		Authenticator: cp.users,
 		Authorizer:    rights,
 		Admission:     cp.admissionChain(rights, cp.nodes),
@@ -260,6 +225,25 @@ func (cp *controlPlane) makeAPI() error {
 	}
 	cp.informers.onSync, err = cp.api.FlowControl().Follow(cp.informers, cp.informers.synced)
 	return err
+}
+
+// resources returns the built-in resources.
+func (cp *controlPlane) resources(rights *authz.Authorizer) []*registry.Resource {
+	cfg := cp.cfg
+	return builtin.Resources(builtin.Deps{
+		Core: core.Deps{
+			ServiceCIDRs: cfg.ServiceCIDRs, ServiceOwners: cfg.serviceOwners(), ReservedPorts: cfg.reservedPorts(), Nodes: cp.nodes,
+			Components: cp.components, Token: cp.issuer.Create, Authorizer: rights, Objects: cp.objects,
+		},
+		RBAC:           rbac.Deps{Rules: rights.RBAC.Resolver(), Authorizer: rights},
+		Certificates:   certificates.Deps{Authorizer: rights},
+		Resource:       resource.Deps{Authorizer: rights, Objects: cp.objects},
+		RuntimeConfig:  cfg.API.RuntimeConfig,
+		Authentication: authentication.Deps{Tokens: cp.users, Audiences: cp.issuer.Audiences()},
+		Authorization:  authorization.Deps{Authorizer: rights, Rules: rights},
+		Policies:       admissionregistration.Deps{Authorizer: rights, Resource: cp.policyParams.Resource, Objects: cp.objects},
+		Metrics:        metrics.Deps{Nodes: cp.informers.Nodes().Lister(), Pods: cp.informers.Pods().Lister(), Connect: cp.nodes},
+	})
 }
 
 // paths returns the handlers for paths outside of the Kubernetes API: the discovery of tokens and
