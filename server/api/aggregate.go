@@ -137,7 +137,7 @@ func (s *Server) ResourcesChanged() <-chan struct{} { return s.changed }
 
 // setRoutes replaces the table of served resources.
 func (s *Server) setRoutes(table *routes) {
-	s.routes.Store(table)
+	s.metrics.forget(s.routes.Swap(table), table)
 	select {
 	case s.changed <- struct{}{}:
 	default: // the receiver has not seen the previous change yet

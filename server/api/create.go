@@ -63,7 +63,7 @@ func (c *call) admissionAttributes(op admission.Operation, name string, options 
 		Operation: op, Kind: kind, Resource: c.endpoint.gvr, Subresource: c.info.Subresource,
 		Namespace: namespace, Name: name, Options: options, User: c.user, DryRun: dryRun,
 		Warn:     func(text string) { c.warnings.AddWarning("", text) },
-		Versions: versions{c.s.routes.Load(), c.endpoint, kind},
+		Versions: versions{c.ctx, c.s.routes.Load(), c.endpoint, kind},
 	}
 }
 

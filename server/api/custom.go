@@ -17,34 +17,45 @@ import (
 type Installer interface {
 	// Sync applies the changes that this server's store has.
 	Sync(ctx context.Context) error
-	// Confirm is like Sync, but first waits for the latest definition of a resource, which this
-	// server may not have received yet.
-	Confirm(ctx context.Context, resource schema.GroupResource) error
+	// Confirm is like Sync, but first waits for the cluster's latest state, which this server may not
+	// have received yet.
+	Confirm(ctx context.Context) error
+	// Reserved reports whether a group cannot have such resources.
+	Reserved(group string) bool
 }
 
-// syncRoutes brings the routes up to date if the request depends on resources that come and go.
+// syncRoutes brings the routes up to date if the request depends on resources that come and go. With
+// an older schema than another server has, this one would silently drop new fields.
 func (c *call) syncRoutes() error {
 	installer := c.s.cfg.Installer
-	if installer == nil || c.proxy != nil {
+	if installer == nil || c.proxy != nil || !c.dependsOn(installer) {
 		return nil
 	}
-	if !c.info.IsResourceRequest {
-		if _, ok := discovery.Path(c.info.Path); ok || c.info.Path == "/" {
-			return installer.Sync(c.ctx)
-		}
-		return nil
-	}
-	if !strings.Contains(c.info.APIGroup, ".") {
-		return nil
-	}
-	if e := c.requested(); e != nil && e.res.Lifetime == nil {
-		return nil
-	}
-	if err := installer.Sync(c.ctx); err != nil || c.requested() != nil {
+	if err := installer.Sync(c.ctx); err != nil {
 		return err
 	}
-	// Clients take 404 to mean that an object is gone, and delete its dependents.
-	return installer.Confirm(c.ctx, schema.GroupResource{Group: c.info.APIGroup, Resource: c.info.Resource})
+	// Like other reads, these are answered without a quorum. But clients take 404 to mean that an object
+	// is gone, and delete its dependents.
+	mayBeStale := !c.info.IsResourceRequest || isRead(c.info.Verb) && c.requested() != nil
+	if mayBeStale && c.values.Get("resourceVersion") == "0" {
+		return nil
+	}
+	if err := installer.Confirm(c.ctx); !mayBeStale {
+		return err
+	}
+	return nil
+}
+
+// dependsOn reports whether the installer's resources can change the response.
+func (c *call) dependsOn(installer Installer) bool {
+	if c.info.IsResourceRequest {
+		e := c.requested()
+		return strings.Contains(c.info.APIGroup, ".") && (e == nil && !installer.Reserved(c.info.APIGroup) || e != nil && e.res.Lifetime != nil)
+	}
+	if doc, ok := discovery.Path(c.info.Path); ok {
+		return !doc.Legacy && (doc.Group == "" || !installer.Reserved(doc.Group))
+	}
+	return c.info.Path == "/" || strings.HasPrefix(c.info.Path, "/openapi/")
 }
 
 // target returns the type of the endpoint's request bodies.

@@ -26,7 +26,7 @@ func (c *call) fieldManager() fieldmanager.Manager {
 		m.Version = fieldmanager.Version{Kind: scaleKind, New: newScale, Types: scaleTypes}
 		return m
 	}
-	m.Version, m.Others = e.managed(), versions{c.s.routes.Load(), e, e.kind}
+	m.Version, m.Others = e.managed(), versions{c.ctx, c.s.routes.Load(), e, e.kind}
 	m.Filter.Reset, m.Filter.Only = e.res.OwnableFields(c.sub)
 	return m
 }

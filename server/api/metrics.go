@@ -23,7 +23,7 @@ type metrics struct {
 func newMetrics(s *Server) *metrics {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
-		requests: newRequestMetrics(),
+		requests: newRequestMetrics(&s.routes),
 		terminated: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "apiserver_request_terminations_total",
 			Help: "Number of requests which apiserver terminated in self-defense.",
@@ -83,4 +83,18 @@ func (m *metrics) terminate(c *call, code int) {
 	}
 	k.verb = metricVerb(c.r, c.info, k.scope)
 	m.terminated.WithLabelValues(k.labels(strconv.Itoa(code))...).Inc()
+}
+
+// forget removes the series of resources that are no longer served.
+func (m *metrics) forget(before, now *routes) {
+	gone := false
+	for gvr := range before.endpoints {
+		if now.endpoints[gvr] == nil {
+			gone = true
+			m.terminated.DeletePartialMatch(prometheus.Labels{"group": gvr.Group, "version": gvr.Version, "resource": gvr.Resource})
+		}
+	}
+	if gone {
+		m.requests.prune()
+	}
 }

@@ -24,6 +24,9 @@ func (c *call) get() error {
 		}
 	}
 	item, err := c.endpoint.store.Read(c.ctx, c.info.Namespace, c.info.Name, opts.ResourceVersion)
+	if err == nil && o.shape != partial {
+		item, err = c.endpoint.store.Prepared(c.ctx, item)
+	}
 	if err != nil {
 		return err
 	}

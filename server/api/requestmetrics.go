@@ -3,11 +3,13 @@ package api
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -48,6 +50,8 @@ const notInSLI = 2
 
 // requestMetrics are the metrics of API requests.
 type requestMetrics struct {
+	routes *atomic.Pointer[routes]
+
 	mu     sync.Mutex
 	series map[seriesKey]*series
 }
@@ -76,8 +80,16 @@ type codeCount struct {
 	n    uint64
 }
 
-func newRequestMetrics() *requestMetrics {
-	return &requestMetrics{series: map[seriesKey]*series{}}
+func newRequestMetrics(table *atomic.Pointer[routes]) *requestMetrics {
+	return &requestMetrics{routes: table, series: map[seriesKey]*series{}}
+}
+
+// prune removes the series of resources that are no longer served, unless they have active calls.
+func (r *requestMetrics) prune() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	served := r.routes.Load().endpoints
+	maps.DeleteFunc(r.series, func(k seriesKey, s *series) bool { return s.long == 0 && served[k.gvr] == nil })
 }
 
 // of returns the series of a call. The caller holds the lock.
@@ -203,6 +215,7 @@ func (r *requestMetrics) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (r *requestMetrics) Collect(ch chan<- prometheus.Metric) {
+	r.prune() // watches end after their resource
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for k, s := range r.series {

@@ -206,7 +206,7 @@ func (c *call) admitScale(opts *metav1.UpdateOptions, before, after *autoscaling
 	}
 	a := c.admissionAttributes(admission.Update, c.info.Name, opts, dryRun)
 	a.Kind, a.Object, a.OldObject = scaleKind, after, before
-	a.Versions = versions{c.s.routes.Load(), c.endpoint, scaleKind}
+	a.Versions = versions{c.ctx, c.s.routes.Load(), c.endpoint, scaleKind}
 	if err := c.admitKeepingFields(after, func() error { return c.s.cfg.Admission.Admit(c.ctx, a) }); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"fmt"
 	"iter"
 
@@ -17,6 +18,8 @@ import (
 // versions converts a request's object between the versions of its resource. It implements
 // admission.Versions and fieldmanager.Versions.
 type versions struct {
+	// ctx is that of the request. Its end interrupts calls of conversion webhooks.
+	ctx      context.Context
 	routes   *routes
 	endpoint *endpoint
 	// kind is the kind of the request's object.
@@ -49,7 +52,7 @@ func (v versions) Convert(obj runtime.Object, kind schema.GroupVersionKind) (run
 			return nil, err
 		}
 		if hub, ok := out.(registry.Object); ok {
-			return e.fromHub(hub, true)
+			return v.to(e, hub)
 		}
 	}
 	out.GetObjectKind().SetGroupVersionKind(kind)
@@ -73,7 +76,7 @@ func (v versions) Adopt(obj runtime.Object, kind schema.GroupVersionKind) (runti
 		f(hub)
 	}
 	if v.endpoint.version.Resource != nil { // each version is its own hub
-		return v.endpoint.fromHub(hub, true)
+		return v.to(v.endpoint, hub)
 	}
 	return hub, nil
 }
@@ -121,7 +124,19 @@ func (v versions) ConvertVersion(obj runtime.Object, to schema.GroupVersionKind)
 	if err != nil {
 		return nil, err
 	}
-	return e.fromHub(hub, true)
+	return v.to(e, hub)
+}
+
+// to returns a hub object in the version of an endpoint.
+func (v versions) to(e *endpoint, hub registry.Object) (runtime.Object, error) {
+	if e.version.Convert == nil {
+		return e.fromHub(hub, true)
+	}
+	out, err := e.version.Convert(v.ctx, hub)
+	if err != nil {
+		return nil, fmt.Errorf("convert %s %s to %s: %w", e.res.Kind, hub.GetName(), e.apiVersion, err)
+	}
+	return e.fromHub(out, true)
 }
 
 // of returns the endpoint that serves the objects as this kind.

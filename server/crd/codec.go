@@ -24,12 +24,12 @@ var _ registry.Codec = (*version)(nil)
 var preparedMark = []byte(" ")
 
 // Encode implements registry.Codec. Admission may have added anything to the object.
-func (v *version) Encode(obj registry.Object) ([]byte, error) {
+func (v *version) Encode(ctx context.Context, obj registry.Object) ([]byte, error) {
 	storage, u := v.resource.storage, obj.(*unstructured.Unstructured)
 	if _, err := coerceMetadata(u.Object, false); err != nil {
 		return nil, err
 	}
-	stored, err := storage.convertAndPrune(context.Background(), v, u.Object)
+	stored, err := storage.convertAndPrune(ctx, v, u.Object)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (v *version) Encode(obj registry.Object) ([]byte, error) {
 	if v == storage && c.outline.unchanged(value, true) {
 		return value, nil
 	}
-	decoded, err := v.Decode(value)
+	decoded, err := v.decode(ctx, value)
 	if err == nil {
 		u.Object = decoded
 	}
@@ -53,6 +53,10 @@ func (v *version) Encode(obj registry.Object) ([]byte, error) {
 
 // Decode implements registry.Codec.
 func (v *version) Decode(value []byte) (map[string]any, error) {
+	return v.decode(context.Background(), value)
+}
+
+func (v *version) decode(ctx context.Context, value []byte) (map[string]any, error) {
 	if js, ok := bytes.CutPrefix(value, preparedMark); ok {
 		return unmarshal(js)
 	}
@@ -64,7 +68,7 @@ func (v *version) Decode(value []byte) (map[string]any, error) {
 	if err != nil || from == v {
 		return obj, err
 	}
-	converted, err := v.convertAndPrune(context.Background(), from, obj)
+	converted, err := v.convertAndPrune(ctx, from, obj)
 	if err != nil {
 		return nil, err
 	}

@@ -27,15 +27,20 @@ import (
 // webhookTimeout is upstream's limit for a conversion.
 const webhookTimeout = 30 * time.Second
 
-// fromAnyVersion implements registry.Version.FromHub. The result may share fields with obj.
-func (v *version) fromAnyVersion(obj registry.Object) (runtime.Object, error) {
+// shallowCopy implements registry.Version.FromHub. Callers set the type of the result.
+func shallowCopy(obj registry.Object) (runtime.Object, error) {
+	return &unstructured.Unstructured{Object: maps.Clone(content(obj))}, nil
+}
+
+// fromAnyVersion implements registry.Version.Convert. The result may share fields with obj.
+func (v *version) fromAnyVersion(ctx context.Context, obj registry.Object) (registry.Object, error) {
 	fields := maps.Clone(content(obj))
 	apiVersion, _ := fields["apiVersion"].(string)
 	from := v.resource.versions[apiVersion]
 	if from == nil {
 		return nil, fmt.Errorf("request to convert CR from an invalid group/version: %s", apiVersion)
 	}
-	converted, err := v.convert(context.Background(), from, []map[string]any{fields})
+	converted, err := v.convert(ctx, from, []map[string]any{fields})
 	if err != nil {
 		return nil, err
 	}

@@ -165,6 +165,36 @@ func TestHangingWebhook(t *testing.T) {
 	}
 }
 
+// TestRequestsEndConversions cancels requests while the webhook hangs. They must not wait for its timeout.
+func TestRequestsEndConversions(t *testing.T) {
+	for _, c := range []struct {
+		method, path, body string
+		plugins            []admission.Plugin
+	}{
+		{"GET", widgets("v2") + "/a", "", nil},
+		{"DELETE", widgets("v2") + "/a", "", nil},
+		{"PUT", widgets("v2") + "/a", widget("v2", "a", ""), nil},
+		{"POST", widgets("v2"), widget("v2", "b", ""), nil},
+		{"POST", widgets("v1"), widget("v1", "b", ""), []admission.Plugin{mutator{}}},
+	} {
+		s := newServer(t, c.plugins...)
+		hook := s.defineConverted()
+		s.must("POST", widgets("v1"), widget("v1", "a", "size: 1"))
+		ctx, cancel := context.WithCancel(t.Context())
+		answered := make(chan struct{})
+		hang := func(*answer) { cancel(); <-answered }
+		hook.change.Store(&hang)
+		r, w := httptest.NewRequestWithContext(ctx, c.method, c.path, strings.NewReader(c.body)), httptest.NewRecorder()
+		r.Header.Set("Content-Type", "application/yaml")
+		s.ServeHTTP(w, r)
+		close(answered)
+		cancel()
+		if !strings.Contains(w.Body.String(), "context canceled") {
+			t.Errorf("%s %s: %s", c.method, c.path, w.Body)
+		}
+	}
+}
+
 // mutator is an admission plugin that changes widgets in v2, like a webhook for that version.
 type mutator struct{}
 

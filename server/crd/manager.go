@@ -94,17 +94,16 @@ func (m *Manager) Sync(ctx context.Context) error {
 }
 
 // Confirm implements api.Installer.
-func (m *Manager) Confirm(ctx context.Context, resource schema.GroupResource) error {
-	if m.reserved[resource.Group] {
-		return nil
-	}
-	// Only the wait for the latest state matters, so do not copy the definition.
-	_, err := m.cfg.Store.List(ctx, prefix+resource.String(), store.ListOptions{Filter: func(string, []byte, int64) bool { return false }})
-	if err != nil {
+func (m *Manager) Confirm(ctx context.Context) error {
+	// Only the wait for the latest state matters. No name begins with a slash.
+	if _, err := m.cfg.Store.List(ctx, prefix+"/", store.ListOptions{}); err != nil {
 		return err
 	}
 	return m.Sync(ctx)
 }
+
+// Reserved implements api.Installer.
+func (m *Manager) Reserved(group string) bool { return m.reserved[group] }
 
 // sync applies all changes. It returns a channel that is closed when there may be more.
 func (m *Manager) sync(ctx context.Context) (<-chan struct{}, error) {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -47,6 +48,72 @@ func TestNoNotFoundWithoutConfirmation(t *testing.T) {
 	s := newServerOn(t, lagging{newServer(t).store, store.ErrUnavailable})
 	if code, body := s.do("GET", widgets("v1")+"/a", ""); code != http.StatusServiceUnavailable {
 		t.Errorf("got %d %s", code, body)
+	}
+}
+
+func TestReadsWithoutQuorum(t *testing.T) {
+	s := newServer(t)
+	s.define(onlyV1)
+	alone := newServerOn(t, lagging{s.store, store.ErrUnavailable})
+	alone.must("GET", "/apis/example.com/v1", "")
+	alone.must("GET", widgets("v1"), "")
+}
+
+// follower is the store of a server that only receives changes when it waits for the latest state.
+type follower struct {
+	store.Store
+	current bool
+}
+
+func (f *follower) List(ctx context.Context, prefix string, opts store.ListOptions) (store.ListResult, error) {
+	f.current = f.current || !opts.Stale
+	return f.Store.List(ctx, prefix, opts)
+}
+
+func (f *follower) Watch(prefix string, after int64) (store.Watcher, error) {
+	w, err := f.Store.Watch(prefix, after)
+	return followerCursor{w, f}, err
+}
+
+type followerCursor struct {
+	store.Watcher
+	of *follower
+}
+
+func (c followerCursor) Poll() (store.Batch, <-chan struct{}, error) {
+	if !c.of.current {
+		return store.Batch{}, nil, nil
+	}
+	return c.Watcher.Poll()
+}
+
+func TestChangeOnAnotherServer(t *testing.T) {
+	s := newServer(t)
+	s.define(`versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]`)
+	behind := &follower{Store: s.store}
+	other := newServerOn(t, behind)
+	other.must("POST", widgets("v1"), widget("v1", "a", ""))
+
+	behind.current = false
+	s.must("PATCH", widgetsCRD, `spec: {`+onlyV1+`}`)
+	if got := other.must("POST", widgets("v1"), widget("v1", "b", "size: 1")); got["size"] == nil {
+		t.Errorf("the new field was pruned: %v", got)
+	}
+	behind.current = false
+	s.must("PATCH", widgetsCRD, `spec: {versions: [{name: v1, storage: true, schema: `+anything+`}, {name: v2, served: true, schema: `+anything+`}]}`)
+	other.must("GET", "/apis/example.com/v2", "")
+}
+
+func TestMetricsEndWithDefinition(t *testing.T) {
+	s := newServer(t)
+	s.define(onlyV1)
+	s.must("GET", widgets("v1"), "")
+	for _, want := range []bool{true, false} {
+		if _, metrics := s.do("GET", "/metrics", ""); strings.Contains(metrics, `resource="widgets",scope=`) != want {
+			t.Errorf("there are series of widgets: %t", !want)
+		}
+		s.do("DELETE", widgetsCRD, "")
+		s.settle()
 	}
 }
 

@@ -22,7 +22,7 @@ func storedPod(b *testing.B) []byte {
 	for i := range 2 {
 		pod.Spec.Containers = append(pod.Spec.Containers, corev1.Container{Name: fmt.Sprint("c", i), Image: "registry.example.org/shop/web:1.2.3", Env: make([]corev1.EnvVar, 10)})
 	}
-	value, err := protoCodec{}.encode(pod)
+	value, err := MarshalProtobuf(pod)
 	if err != nil {
 		b.Fatal(err)
 	}

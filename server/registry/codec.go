@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -12,7 +13,7 @@ import (
 // codec encodes objects for the store and decodes them. Stored values have no resourceVersion;
 // it is the item's revision.
 type codec interface {
-	encode(Object) ([]byte, error)
+	encode(context.Context, Object) ([]byte, error)
 	decode(value []byte, into Object) error
 	// metadata decodes the object's metadata alone.
 	metadata(value []byte, into *metav1.ObjectMeta) error
@@ -29,7 +30,7 @@ type Protobuf interface {
 
 type protoCodec struct{}
 
-func (protoCodec) encode(obj Object) ([]byte, error) {
+func (protoCodec) encode(_ context.Context, obj Object) ([]byte, error) {
 	version := obj.GetResourceVersion()
 	if version != "" {
 		obj.SetResourceVersion("")
@@ -68,7 +69,7 @@ func (protoCodec) labels(value []byte) (labels.Labels, error) {
 // jsonCodec encodes types without protobuf.
 type jsonCodec struct{}
 
-func (jsonCodec) encode(obj Object) ([]byte, error) {
+func (jsonCodec) encode(_ context.Context, obj Object) ([]byte, error) {
 	version := obj.GetResourceVersion()
 	if version != "" {
 		obj.SetResourceVersion("")

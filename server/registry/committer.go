@@ -30,7 +30,7 @@ func (s *Store) commitThrough(ctx context.Context, h Hooks, op store.Op, obj, ol
 	}
 	var revision int64
 	err := committer(ctx, func(resource schema.GroupResource, others ...runtime.Object) (bool, error) {
-		ops, err := s.reg.replacements(resource, others)
+		ops, err := s.reg.replacements(ctx, resource, others)
 		if err != nil {
 			return false, err
 		}
@@ -44,7 +44,7 @@ func (s *Store) commitThrough(ctx context.Context, h Hooks, op store.Op, obj, ol
 
 // replacements returns the operations that replace objects if they are still at their
 // resourceVersions.
-func (r *Registry) replacements(resource schema.GroupResource, objects []runtime.Object) ([]store.Op, error) {
+func (r *Registry) replacements(ctx context.Context, resource schema.GroupResource, objects []runtime.Object) ([]store.Op, error) {
 	s, ok := r.Store(resource)
 	if !ok {
 		return nil, fmt.Errorf("update %s: unknown resource", resource)
@@ -56,7 +56,7 @@ func (r *Registry) replacements(resource schema.GroupResource, objects []runtime
 		if err != nil {
 			return nil, fmt.Errorf("update %s %s: %w", resource, obj.GetName(), err)
 		}
-		value, err := s.codec.encode(obj)
+		value, err := s.codec.encode(ctx, obj)
 		if err != nil {
 			return nil, fmt.Errorf("update %s %s: %w", resource, obj.GetName(), err)
 		}

@@ -21,7 +21,7 @@ func (s *Store) compute(ctx context.Context, q Query) ([]store.Item, error) {
 		if q.Namespace != "" && obj.GetNamespace() != q.Namespace || q.Name != "" && obj.GetName() != q.Name {
 			continue
 		}
-		value, err := s.codec.encode(obj)
+		value, err := s.codec.encode(ctx, obj)
 		if err != nil {
 			return nil, apierrors.NewInternalError(err)
 		}

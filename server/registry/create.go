@@ -134,7 +134,7 @@ func (s *Store) createOnce(ctx context.Context, obj Object, h Hooks, dryRun bool
 		return WriteResult{}, errVersionSet
 	}
 	obj.SetResourceVersion("")
-	value, err := s.encode(obj, nil, h)
+	value, err := s.encode(ctx, obj, nil, h)
 	if err != nil {
 		return WriteResult{}, err
 	}

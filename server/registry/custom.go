@@ -14,12 +14,13 @@ import (
 )
 
 // Codec converts between the unstructured objects of one version and stored values, which may have
-// been written in any version and with another schema. Encode and Decode may wait for a webhook.
+// been written in any version and with another schema. Encode, Decode and Prepare may wait for a webhook.
 type Codec interface {
 	// Encode returns the value to store for an object without a resourceVersion. It changes obj to
 	// what Decode would return for that value.
-	Encode(obj Object) ([]byte, error)
-	// Decode returns the content of the object that a value stands for.
+	Encode(ctx context.Context, obj Object) ([]byte, error)
+	// Decode returns the content of the object that a value stands for. Requests call Prepare first,
+	// because nothing interrupts Decode.
 	Decode(value []byte) (map[string]any, error)
 	// Metadata returns the JSON of a value's metadata, as it is stored.
 	Metadata(value []byte) ([]byte, error)
@@ -34,11 +35,11 @@ type Codec interface {
 // customCodec adapts a Codec.
 type customCodec struct{ Codec }
 
-func (c customCodec) encode(obj Object) ([]byte, error) {
+func (c customCodec) encode(ctx context.Context, obj Object) ([]byte, error) {
 	version := obj.GetResourceVersion()
 	obj.SetResourceVersion("")
 	defer obj.SetResourceVersion(version)
-	return c.Encode(obj)
+	return c.Encode(ctx, obj)
 }
 
 func (c customCodec) decode(value []byte, into Object) error {
@@ -103,6 +104,25 @@ func (s *Store) Prepare(ctx context.Context, items []store.Item) error {
 		return nil
 	}
 	return s.res.Codec.Prepare(ctx, items)
+}
+
+// Prepared is Prepare for one item, which it does not modify.
+func (s *Store) Prepared(ctx context.Context, item store.Item) (store.Item, error) {
+	if s.res.Codec == nil {
+		return item, nil
+	}
+	items := []store.Item{item}
+	err := s.res.Codec.Prepare(ctx, items)
+	return items[0], err
+}
+
+// decodeFor decodes an item for a request, whose end interrupts a conversion.
+func (s *Store) decodeFor(ctx context.Context, key string, item store.Item) (Object, error) {
+	item, err := s.Prepared(ctx, item)
+	if err != nil {
+		return nil, err
+	}
+	return s.Decode(key, item.Value, item.Revision)
 }
 
 // Prepare is Store.Prepare for the initial objects.

@@ -54,7 +54,7 @@ func (s *Store) Remove(ctx context.Context, namespace, name string, h Hooks, opt
 }
 
 func (s *Store) removeOnce(ctx context.Context, key string, item store.Item, h Hooks, opts *metav1.DeleteOptions) (WriteResult, error) {
-	obj, err := s.Decode(key, item.Value, item.Revision)
+	obj, err := s.decodeFor(ctx, key, item)
 	if err != nil {
 		return WriteResult{}, apierrors.NewInternalError(err)
 	}
@@ -62,7 +62,7 @@ func (s *Store) removeOnce(ctx context.Context, key string, item store.Item, h H
 	if err != nil || what == pending {
 		return WriteResult{Object: obj, Revision: item.Revision}, err
 	}
-	old, err := s.Decode(key, item.Value, item.Revision)
+	old, err := s.decodeFor(ctx, key, item)
 	if err != nil {
 		return WriteResult{}, apierrors.NewInternalError(err)
 	}
@@ -339,7 +339,7 @@ func (s *Store) commitRemovals(ctx context.Context, ops []store.Op, items []stor
 
 // removeOps appends the operations that delete one item.
 func (s *Store) removeOps(ctx context.Context, ops []store.Op, item store.Item, hooks func(string) Hooks, opts *metav1.DeleteOptions) ([]store.Op, error) {
-	obj, err := s.Decode(item.Key, item.Value, item.Revision)
+	obj, err := s.decodeFor(ctx, item.Key, item)
 	if err != nil {
 		return nil, apierrors.NewInternalError(err)
 	}
@@ -350,7 +350,7 @@ func (s *Store) removeOps(ctx context.Context, ops []store.Op, item store.Item, 
 	h := hooks(obj.GetName())
 	var old Object
 	if h.Validate != nil || s.res.Strategy.Reservations != nil || what == mark {
-		if old, err = s.Decode(item.Key, item.Value, item.Revision); err != nil {
+		if old, err = s.decodeFor(ctx, item.Key, item); err != nil {
 			return nil, apierrors.NewInternalError(err)
 		}
 	}
@@ -358,7 +358,7 @@ func (s *Store) removeOps(ctx context.Context, ops []store.Op, item store.Item, 
 		return nil, err
 	}
 	if what == mark {
-		value, err := s.codec.encode(obj)
+		value, err := s.codec.encode(ctx, obj)
 		if err != nil {
 			return nil, apierrors.NewInternalError(err)
 		}

@@ -44,7 +44,7 @@ func (s *Store) Get(ctx context.Context, namespace, name string) (Object, error)
 	if err != nil {
 		return nil, err
 	}
-	obj, err := s.Decode(item.Key, item.Value, item.Revision)
+	obj, err := s.decodeFor(ctx, item.Key, item)
 	if err != nil {
 		return nil, apierrors.NewInternalError(err)
 	}

@@ -3,6 +3,7 @@ package registry
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -37,13 +38,13 @@ func (s *Scale) Path() []string {
 // revertTimes reports whether obj, encoded as value, only differs from old, encoded as before, in the
 // times of its managed fields. If so, obj gets old's. This happens if defaults or admission undo
 // what a client changes; tools that apply every minute would write the object each time.
-func (s *Store) revertTimes(obj, old Object, value, before []byte) bool {
+func (s *Store) revertTimes(ctx context.Context, obj, old Object, value, before []byte) bool {
 	current, previous := fieldmanager.EntriesOf(obj), fieldmanager.EntriesOf(old)
 	if len(value) != len(before) || current.Equal(previous) || !current.EqualExceptTimes(previous) {
 		return false
 	}
 	previous.SetIn(obj)
-	if value, err := s.codec.encode(obj); err == nil && bytes.Equal(value, before) {
+	if value, err := s.codec.encode(ctx, obj); err == nil && bytes.Equal(value, before) {
 		return true
 	}
 	current.SetIn(obj)

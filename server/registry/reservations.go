@@ -105,5 +105,5 @@ func (s *Store) reservationValue(c Reservation, holder Object) ([]byte, error) {
 		c.Object.SetUID(types.UID(uuid.NewUUID()))
 		c.Object.SetCreationTimestamp(s.reg.timestamp())
 	}
-	return codecFor(c.Object).encode(c.Object)
+	return codecFor(c.Object).encode(context.Background(), c.Object)
 }

@@ -121,13 +121,14 @@ type Version struct {
 	// deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice". It may be empty.
 	Deprecated string
 	// Schema returns the structural schema of unstructured objects, without the details of their
-	// metadata. It is called at the first write. It is nil for built-in kinds.
+	// metadata. It is called for writes, at most every few minutes. It is nil for built-in kinds.
 	Schema func() (*spec.Schema, error)
 
 	// Resource, if not nil, has the rules for requests in this version: strategy, subresources,
 	// columns, fields and a Codec. Such requests keep objects in their own version, so ToHub is nil,
-	// and FromHub converts from any version.
+	// and Convert converts those of any version to it, without modifying them.
 	Resource *Resource
+	Convert  func(ctx context.Context, in Object) (Object, error)
 	// Unserved hides the version from clients. Objects can still be converted to it.
 	Unserved bool
 	// Prune, if not nil, removes the unknown fields of an unstructured request body in place, and

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -17,14 +18,14 @@ const (
 )
 
 // encode returns the value to store for an object. before is the value that it replaces.
-func (s *Store) encode(obj Object, before []byte, h Hooks) ([]byte, error) {
-	value, err := s.codec.encode(obj)
+func (s *Store) encode(ctx context.Context, obj Object, before []byte, h Hooks) ([]byte, error) {
+	value, err := s.codec.encode(ctx, obj)
 	if err != nil {
 		return nil, apierrors.NewInternalError(err)
 	}
 	if err = s.checkSize(obj, value, before); err != nil && h.Shrink != nil {
 		h.Shrink(obj)
-		return s.encode(obj, before, Hooks{})
+		return s.encode(ctx, obj, before, Hooks{})
 	}
 	return value, err
 }

@@ -68,7 +68,7 @@ func (s *Store) updateOnce(ctx context.Context, key, name string, item store.Ite
 		}
 		return s.createOnUpdate(ctx, name, change, opts)
 	}
-	old, err := s.Decode(key, item.Value, item.Revision)
+	old, err := s.decodeFor(ctx, key, item)
 	if err != nil {
 		return WriteResult{}, apierrors.NewInternalError(err)
 	}
@@ -206,11 +206,11 @@ func (s *Store) removeOnUpdate(ctx context.Context, key string, revision int64, 
 // replace writes obj over the item that old was decoded from. It skips the write if nothing
 // changed.
 func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, old Object, h Hooks, dryRun bool) (WriteResult, error) {
-	value, err := s.encode(obj, item.Value, h)
+	value, err := s.encode(ctx, obj, item.Value, h)
 	if err != nil {
 		return WriteResult{}, err
 	}
-	if bytes.Equal(value, item.Value) || s.revertTimes(obj, old, value, item.Value) {
+	if bytes.Equal(value, item.Value) || s.revertTimes(ctx, obj, old, value, item.Value) {
 		return s.writeResult(obj, item.Value, item.Revision), nil
 	}
 	if dryRun {

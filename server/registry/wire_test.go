@@ -33,7 +33,7 @@ func TestResourceVersionMerges(t *testing.T) {
 		obj.SetLabels(map[string]string{"a": "1", "b": "2"})
 		obj.SetUID("uid")
 		obj.SetResourceVersion("99")
-		value, err := protoCodec{}.encode(obj)
+		value, err := protoCodec{}.encode(t.Context(), obj)
 		if err != nil {
 			t.Fatalf("%s: %v", gvk, err)
 		}
@@ -130,7 +130,7 @@ func TestSelectorOnStoredLabels(t *testing.T) {
 		{nil, false},
 	} {
 		obj.SetLabels(tt.labels)
-		value, err := protoCodec{}.encode(obj)
+		value, err := protoCodec{}.encode(t.Context(), obj)
 		if err != nil {
 			t.Fatal(err)
 		}
