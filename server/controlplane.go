@@ -190,7 +190,7 @@ func (cp *controlPlane) makeAPI() error {
 	if err != nil {
 		return err
 	}
-	docs, err := openapi.New()
+	docs, err := openapi.New(cfg.API.RuntimeConfig...)
 	if err != nil {
 		return err
 	}

@@ -15,8 +15,33 @@ type Index struct {
 	Inputs string `json:"inputs"`
 	// Paths are the paths of the v3 documents, such as "apis/apps/v1".
 	Paths []string `json:"paths"`
+	// BetaPaths are those of the versions that are off by default. Each also has a v2 document, which
+	// is added to the one of the stable versions.
+	BetaPaths []string `json:"betaPaths"`
 	// Documents describes each document by file name without ".zst".
 	Documents map[string]Document `json:"documents"`
+}
+
+// V2Name returns the name of the v2 document for one of the BetaPaths.
+func V2Name(path string) string { return "v2_" + strings.ReplaceAll(path, "/", "_") + ".json" }
+
+// V3Name returns the name of the v3 document for a path.
+func V3Name(path string) string { return "v3_" + strings.ReplaceAll(path, "/", "_") + ".json" }
+
+// DictionaryID is the ID of the Base in a compressed document.
+const DictionaryID = 1
+
+// Base returns the name of the document that serves as the dictionary for the compression of another
+// one, or "". Beta versions differ little from the stable ones, so their documents take a few KiB each.
+func Base(name string) string {
+	group, _, beta := strings.Cut(name, "_v1beta")
+	switch {
+	case !beta || name == V3Name("apis/metrics.k8s.io/v1beta1"):
+		return ""
+	case strings.HasPrefix(name, "v2_"):
+		return "v2.json"
+	}
+	return group + "_v1.json"
 }
 
 // Document describes one document before compression.

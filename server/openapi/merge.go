@@ -128,14 +128,26 @@ type mergedV2 struct {
 	remotes     []Remote
 }
 
+// readV2 returns an embedded v2 document.
+func readV2(name string) (doc *documentV2, err error) {
+	data, err := Read(name)
+	if err == nil {
+		err = json.Unmarshal(data, &doc)
+	}
+	return doc, err
+}
+
 // open returns the embedded document, and the sources that are added to it.
 func (m *mergedV2) open(ctx context.Context) (builtin *documentV2, others []source, err error) {
-	data, err := Read("v2.json")
-	if err == nil {
-		err = json.Unmarshal(data, &builtin)
-	}
-	if err != nil {
+	if builtin, err = readV2("v2.json"); err != nil {
 		return nil, nil, err
+	}
+	for _, path := range m.Builtin.beta {
+		beta, err := readV2(V2Name(path))
+		if err != nil {
+			return nil, nil, err
+		}
+		others = append(others, beta.section)
 	}
 	shared, err := loadShared()
 	if err != nil {

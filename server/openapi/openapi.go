@@ -19,11 +19,17 @@ var files embed.FS
 // maxDocument is the size limit of a decompressed document.
 const maxDocument = 32 << 20
 
-// Docs are the embedded documents. It implements api.OpenAPI and is safe for concurrent use.
-type Docs struct{ index Index }
+// Docs are the embedded documents. It implements api.OpenAPI and is safe for concurrent use. Only a
+// Publisher adds beta versions to the v2 document.
+type Docs struct {
+	index Index
+	// beta are the paths of the beta versions that are served.
+	beta []string
+}
 
-// New returns the embedded documents. It reads only their index.
-func New() (*Docs, error) {
+// New returns the embedded documents. It reads only their index. beta are the beta resources that are
+// served, as GROUP/VERSION/RESOURCE.
+func New(beta ...string) (*Docs, error) {
 	b, err := files.ReadFile("docs/index.json")
 	if err != nil {
 		return nil, fmt.Errorf("read index of OpenAPI documents: %w", err)
@@ -32,10 +38,14 @@ func New() (*Docs, error) {
 	if err := json.Unmarshal(b, &d.index); err != nil {
 		return nil, fmt.Errorf("decode index of OpenAPI documents: %w", err)
 	}
+	for _, path := range d.index.BetaPaths {
+		if slices.ContainsFunc(beta, func(resource string) bool { return strings.HasPrefix("apis/"+resource, path+"/") }) {
+			d.beta = append(d.beta, path)
+		}
+	}
+	d.index.Paths = append(d.index.Paths, d.beta...)
 	return d, nil
 }
-
-func v3Name(p string) string { return "v3_" + strings.ReplaceAll(p, "/", "_") + ".json" }
 
 // V2 implements api.OpenAPI.
 func (d *Docs) V2(context.Context) (api.Document, error) {
@@ -48,7 +58,7 @@ func (d *Docs) V3(_ context.Context, path string) (api.Document, bool, error) {
 	if !slices.Contains(d.index.Paths, path) {
 		return api.Document{}, false, nil
 	}
-	name := v3Name(path)
+	name := V3Name(path)
 	return api.Document{Hash: d.index.Documents[name].Hash, JSON: packed(name)}, true, nil
 }
 
@@ -56,7 +66,7 @@ func (d *Docs) V3(_ context.Context, path string) (api.Document, bool, error) {
 func (d *Docs) V3Paths(context.Context) (map[string]string, error) {
 	hashes := make(map[string]string, len(d.index.Paths))
 	for _, p := range d.index.Paths {
-		hashes[p] = d.index.Documents[v3Name(p)].Hash
+		hashes[p] = d.index.Documents[V3Name(p)].Hash
 	}
 	return hashes, nil
 }
@@ -78,7 +88,15 @@ func Read(name string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read OpenAPI document %s: %w", name, err)
 	}
-	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxDocument))
+	options := []zstd.DOption{zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxDocument)}
+	if base := Base(name); base != "" {
+		dictionary, err := Read(base)
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, zstd.WithDecoderDictRaw(DictionaryID, dictionary))
+	}
+	decoder, err := zstd.NewReader(nil, options...)
 	if err != nil {
 		return nil, fmt.Errorf("decompress OpenAPI document %s: %w", name, err)
 	}

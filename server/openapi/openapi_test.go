@@ -39,7 +39,7 @@ func index(t *testing.T) openapi.Index {
 }
 
 func TestDocumentsAreFresh(t *testing.T) {
-	want, err := openapi.Inputs("../../go.mod", builtin.List(builtin.Complete()))
+	want, err := openapi.Inputs("../../go.mod", builtin.List(append(builtin.Complete(), builtin.Beta()...)))
 	if err != nil {
 		t.Fatal(err)
 	}

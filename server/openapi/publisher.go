@@ -60,7 +60,7 @@ func (p *Publisher) V2(ctx context.Context) (api.Document, error) {
 		return api.Document{}, err
 	}
 	remotes := slices.DeleteFunc(p.cfg.Remotes(), func(r Remote) bool { return r.V2 == nil })
-	if len(definitions) == 0 && len(remotes) == 0 {
+	if len(definitions) == 0 && len(remotes) == 0 && len(p.cfg.Builtin.beta) == 0 {
 		return builtin, nil
 	}
 	slices.SortFunc(remotes, func(a, b Remote) int { return strings.Compare(v3Path(a.GroupVersion), v3Path(b.GroupVersion)) })
@@ -135,7 +135,11 @@ func (p *Publisher) definitionsByPath(ctx context.Context) (map[string][]*defini
 // hash identifies a document with these sources. It is the same on all servers. The UIDs keep clients
 // from using what they have cached of an earlier cluster at the same address.
 func (p *Publisher) hash(definitions []*definition, remotes ...Remote) string {
-	text := []byte(p.cfg.Builtin.index.Documents["v2.json"].Hash)
+	docs := p.cfg.Builtin
+	text := []byte(docs.index.Documents["v2.json"].Hash)
+	for _, path := range docs.beta {
+		text = fmt.Appendln(text, docs.index.Documents[V2Name(path)].Hash)
+	}
 	for _, d := range definitions {
 		text = fmt.Appendln(text, d.UID, d.ResourceVersion)
 	}

@@ -27,6 +27,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"skiff/server/openapi"
+	"skiff/server/registry/builtin"
 )
 
 type definition = apiextensionsv1.CustomResourceDefinition
@@ -35,6 +36,7 @@ type definition = apiextensionsv1.CustomResourceDefinition
 type sources struct {
 	definitions []*definition
 	remotes     []openapi.Remote
+	beta        []string
 	loads       int
 }
 
@@ -56,7 +58,7 @@ func (s *sources) Load(_ context.Context, name string) (*definition, error) {
 
 func (s *sources) publisher() *openapi.Publisher {
 	return openapi.NewPublisher(openapi.Config{
-		Builtin: must(openapi.New()), Definitions: s, Remotes: func() []openapi.Remote { return slices.Clone(s.remotes) }, Logger: slog.New(slog.DiscardHandler),
+		Builtin: must(openapi.New(s.beta...)), Definitions: s, Remotes: func() []openapi.Remote { return slices.Clone(s.remotes) }, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -202,6 +204,28 @@ func TestProtobuf(t *testing.T) {
 	}
 }
 
+// TestBetaVersions checks that exactly the versions that are turned on have documents.
+func TestBetaVersions(t *testing.T) {
+	for _, r := range builtin.Beta() {
+		for _, v := range r.Versions {
+			if path := "apis/" + r.Group + "/" + v.Name; must(must(openapi.New(path[len("apis/"):] + "/" + r.Plural)).V3Paths(t.Context()))[path] == "" {
+				t.Errorf("%s has no document", path)
+			}
+		}
+	}
+	s := &sources{beta: []string{"resource.k8s.io/v1beta2/deviceclasses"}}
+	for version, want := range map[string]string{"v1": "DeviceClass ", "v1beta2": "DeviceClass ", "v1beta1": "missing"} {
+		kind := schema.GroupVersionKind{Group: "resource.k8s.io", Version: version, Kind: "DeviceClass"}
+		if got := describedKinds(t, s.publisher(), kind); got[0] != want {
+			t.Errorf("%s in v2: %q", version, got)
+		}
+		doc, ok, _ := s.publisher().V3(t.Context(), "apis/resource.k8s.io/"+version)
+		if ok = ok && bytes.Contains(unpack(doc.JSON), []byte(`"io.k8s.api.resource.`+version+`.DeviceClass":`)); ok != (want != "missing") {
+			t.Errorf("%s in v3: %t", version, ok)
+		}
+	}
+}
+
 // TestCache checks that a document is built when it is read, is kept while it is in use, and is taken
 // back with its definition.
 func TestCache(t *testing.T) {
@@ -275,6 +299,22 @@ definitions:
 	} {
 		if _, err := openapi.NewRemoteV2(gv, document(game)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.50s: %v, want %s", game, err, want)
+		}
+	}
+}
+
+// TestOddRemoteV2 puts values of the wrong type everywhere. A panic would end the server.
+func TestOddRemoteV2(t *testing.T) {
+	gv := schema.GroupVersion{Group: "example.com", Version: "v1"}
+	for _, name := range strings.Fields("type items properties additionalProperties allOf required enum default $ref x-kubernetes-group-version-kind x-other") {
+		for _, value := range []string{`null`, `1`, `""`, `[]`, `{}`, `[null]`, `[[]]`, `[{}]`, `{"a":null}`, `{"a":[]}`, `["a","b"]`} {
+			for _, typ := range []string{``, `"type":"array",`, `"type":"object",`} {
+				doc, err := openapi.NewRemoteV2(gv, fmt.Appendf(nil, `{"definitions":{"a":{%s%q:%s}},
+"paths":{"/apis/example.com/v1/a":{"get":{"responses":{"200":{"description":"","schema":{"$ref":"#/definitions/a"}}}}}}}`, typ, name, value))
+				if (doc == nil) == (err == nil) {
+					t.Errorf("%s%s %s: got %v and %v", typ, name, value, doc, err)
+				}
+			}
 		}
 	}
 }

@@ -93,7 +93,12 @@ func NewRemoteV2(gv schema.GroupVersion, data []byte) (*RemoteDocument, error) {
 }
 
 // checkedV2 reads a document like kubectl does, and returns it if that succeeds.
-func checkedV2(part members) (*RemoteDocument, error) {
+func checkedV2(part members) (_ *RemoteDocument, err error) {
+	defer func() { // the libraries are not made for hostile input
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the document cannot be read: %v", p)
+		}
+	}()
 	parsed, err := parseV2(part)
 	if err == nil {
 		_, err = proto.NewOpenAPIData(parsed)

@@ -28,7 +28,7 @@ func loadShared() (*shared, error) {
 		}
 		Components struct{ Schemas map[string]json.RawMessage }
 	}
-	data, err := Read(v3Name("apis/apps/v1"))
+	data, err := Read(V3Name("apis/apps/v1"))
 	if err == nil {
 		err = json.Unmarshal(data, &doc)
 	}

@@ -99,17 +99,8 @@ func (g *generator) v2() (*spec.Swagger, error) {
 
 // v3 returns the document of each group version by path, such as "apis/apps/v1".
 func (g *generator) v3() (map[string]*spec3.OpenAPI, error) {
-	byPath := map[string][]*registry.Resource{}
-	for _, r := range g.table {
-		for _, v := range r.Versions {
-			only := *r
-			only.Versions = []registry.Version{v}
-			path := strings.TrimPrefix(root(r.Group, v.Name), "/")
-			byPath[path] = append(byPath[path], &only)
-		}
-	}
 	docs := map[string]*spec3.OpenAPI{}
-	for path, table := range byPath {
+	for path, table := range byPath(g.table) {
 		operations := g.operations(table)
 		schemas, err := builder3.BuildOpenAPIDefinitionsForResources(&common.OpenAPIV3Config{
 			Info:              &spec.Info{InfoProps: spec.InfoProps{Title: title, Version: version}},
@@ -122,6 +113,20 @@ func (g *generator) v3() (map[string]*spec3.OpenAPI, error) {
 		docs[path] = newV3(schemas, operations)
 	}
 	return docs, nil
+}
+
+// byPath returns the resources of each group version, with only that version.
+func byPath(table []*registry.Resource) map[string][]*registry.Resource {
+	all := map[string][]*registry.Resource{}
+	for _, r := range table {
+		for _, v := range r.Versions {
+			only := *r
+			only.Versions = []registry.Version{v}
+			path := strings.TrimPrefix(root(r.Group, v.Name), "/")
+			all[path] = append(all[path], &only)
+		}
+	}
+	return all
 }
 
 // root returns the path of a group version.

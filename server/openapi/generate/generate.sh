@@ -21,6 +21,9 @@ for group in core apps batch autoscaling networking policy rbac storage scheduli
 	certificates admissionregistration authentication authorization flowcontrol node resource storagemigration; do
 	packages="$packages k8s.io/api/$group/v1"
 done
+for version in admissionregistration/v1beta1 certificates/v1beta1 coordination/v1beta1 resource/v1beta1 resource/v1beta2 storagemigration/v1beta1; do
+	packages="$packages k8s.io/api/$version"
+done
 
 # shellcheck disable=SC2086
 go run -modfile="$tmp/go.mod" -mod=mod k8s.io/kube-openapi/cmd/openapi-gen \

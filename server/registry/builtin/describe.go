@@ -21,6 +21,19 @@ func Complete() []*registry.Resource {
 	return Resources(Deps{Core: core.Deps{Token: noToken, Objects: noObjects}})
 }
 
+// Beta returns the resources that have beta versions which can be turned on, with only these versions.
+// They are for documentation and cannot be served.
+func Beta() (table []*registry.Resource) {
+	all := RuntimeConfig(betaResources())
+	for _, r := range Resources(Deps{RuntimeConfig: all}) {
+		r.Versions = slices.DeleteFunc(r.Versions, func(v registry.Version) bool { return !slices.Contains(all, r.Group+"/"+v.Name+"/"+r.Plural) })
+		if len(r.Versions) > 0 {
+			table = append(table, r)
+		}
+	}
+	return table
+}
+
 func noObjects(schema.GroupResource) (registry.Objects, bool) { return nil, false }
 
 func noToken(context.Context, registry.Objects, string, string, runtime.Object, *metav1.CreateOptions) (runtime.Object, error) {

@@ -16,15 +16,20 @@ type RuntimeConfig []string
 
 const leaseCandidates = "coordination.k8s.io/v1beta1/leasecandidates"
 
+// betaResources returns everything that a RuntimeConfig can contain.
+func betaResources() []string {
+	all := []string{leaseCandidates}
+	for _, b := range betaVersions() {
+		all = append(all, b.key())
+	}
+	return all
+}
+
 // ParseRuntimeConfig reads the values of kube-apiserver's flag --runtime-config, such as
 // "api/beta=true" or "resource.k8s.io/v1beta2/resourceslices=false". A key alone means true. The
 // most specific key decides.
 func ParseRuntimeConfig(values []string) (RuntimeConfig, error) {
-	known := []string{leaseCandidates}
-	for _, b := range betaVersions() {
-		known = append(known, b.key())
-	}
-	set := map[string]bool{}
+	known, set := betaResources(), map[string]bool{}
 	for _, value := range values {
 		key, text, _ := strings.Cut(strings.TrimSpace(value), "=")
 		on, err := strconv.ParseBool(text)
