@@ -29,4 +29,5 @@ func TestBehindNAT(t *testing.T) {
 	}
 	t.Run("streams", func(t *testing.T) { c.run(t, "testdata/script/streams.txtar") })
 	t.Run("behind", func(t *testing.T) { c.run(t, "testdata/behind/*.txtar") })
+	t.Run("certificates", func(t *testing.T) { testPodCertificates(t, c, two) })
 }

@@ -25,7 +25,7 @@ func startEtcd(t *testing.T, lan *host.Network) []string {
 	return []string{"--datastore-endpoint", url, "--datastore-cafile", cert, "--datastore-certfile", cert, "--datastore-keyfile", key}
 }
 
-// TestEtcd moves a cluster to etcd, runs it there with three servers, and moves it back.
+// TestEtcd moves a cluster to etcd, runs it there with three servers, rotates its CAs, and moves it back.
 func TestEtcd(t *testing.T) {
 	t.Parallel()
 	c := newBoxes(t, host.Config{})
@@ -60,6 +60,10 @@ func TestEtcd(t *testing.T) {
 	}
 	c.awaitServers(t, three, func(list string) bool { return strings.Count(list, " now ") == 3 && strings.Count(list, "leader") == 1 })
 
+	x := extend(t, c)
+	x.rotateCAs()
+	x.check(c.servers...)
+
 	// One server is enough, and it runs the controllers.
 	two.Skiff("uninstall", "--yes")
 	if err := two.Wait(); err != nil {
@@ -75,4 +79,5 @@ func TestEtcd(t *testing.T) {
 	move(three, "--disable-agent")
 	hasSecret(three, "embedded")
 	hasSecret(three, "etcd")
+	x.check(three, three)
 }
