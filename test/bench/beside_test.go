@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -29,7 +30,7 @@ func systems() []*system {
 	skiff = system{
 		name: "Skiff",
 		controlPlane: func(_ *testing.B, h *host.Host) {
-			h.Start("--disable-agent", "--node-monitor-grace-period", "1h", "--cluster-cidr", "10.64.0.0/10")
+			h.Start("--disable-agent", "--node-monitor-grace-period", "1h", "--cluster-cidr", "10.64.0.0/10", "--profiling")
 		},
 		node: func(_ *testing.B, h *host.Host) (time.Duration, func(string)) {
 			begin := time.Now()
@@ -76,7 +77,8 @@ func BenchmarkBeside(b *testing.B) {
 			measure func(*testing.B, *system, *compare.Table)
 		}{
 			{"nodes", measureNode},
-			{"api", measureAPI},
+			{"api", measureAPI((*load.Client).Run)},
+			{"extensions", measureAPI((*load.Client).RunExtensions)},
 			{"store", measureStore},
 		} {
 			for _, s := range all {
@@ -91,16 +93,18 @@ func BenchmarkBeside(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// measureAPI measures everything that does not need a node.
-func measureAPI(b *testing.B, s *system, t *compare.Table) {
-	h := newHost(b)
-	s.controlPlane(b, h)
-	client, err := load.New(load.Config{Rival: s.name, REST: h.RESTConfig(), Into: t, Memory: func() float64 { return costOfAll(b, h).anonymous }})
-	if err == nil {
-		err = client.Run(b.Context())
-	}
-	if err != nil {
-		b.Error(err)
+// measureAPI returns a part that runs measurements on a control plane without nodes.
+func measureAPI(run func(*load.Client, context.Context) error) func(*testing.B, *system, *compare.Table) {
+	return func(b *testing.B, s *system, t *compare.Table) {
+		h := newHost(b)
+		s.controlPlane(b, h)
+		client, err := load.New(load.Config{Rival: s.name, REST: h.RESTConfig(), Into: t, Memory: func() float64 { return costOfAll(b, h).anonymous }})
+		if err == nil {
+			err = run(client, b.Context())
+		}
+		if err != nil {
+			b.Error(err)
+		}
 	}
 }
 

@@ -2,7 +2,7 @@
 // that the same program can measure any cluster.
 //
 //	c, err := load.New(ctx, load.Config{Rival: "Skiff", REST: cfg, Memory: anonymous, Into: table})
-//	err = c.Run(ctx) // all measurements, which take some minutes
+//	err = c.Run(ctx) // takes some minutes
 //
 // The cluster has a control plane, and no nodes except those that the client creates. These have no
 // agents: pods are assigned to them, but never start. Each measurement is repeated, and all samples
@@ -61,19 +61,35 @@ func (c *Client) connect() (kubernetes.Interface, error) {
 	return kubernetes.NewForConfig(cfg)
 }
 
-// Run runs all measurements. Those that leave little memory behind come first, because memory that
-// has been freed would hide what the next measurement uses.
+// Run measures the built-in resources.
 func (c *Client) Run(ctx context.Context) error {
-	for _, step := range []struct {
-		what string
-		do   func(context.Context) error
-	}{
+	return c.run(ctx, []step{
 		{"watch", c.watches},
 		{"create", c.creates},
-		{"apply", c.applies},
 		{"list and delete", c.lists},
 		{"schedule", c.scheduling},
-	} {
+	})
+}
+
+// RunExtensions measures what operators and GitOps tools use. It needs a new cluster.
+func (c *Client) RunExtensions(ctx context.Context) error {
+	return c.run(ctx, []step{
+		{"apply", c.applies},
+		{"define", c.definitions},
+		{"custom resources", c.customResources},
+		{"policies", c.policies},
+	})
+}
+
+type step struct {
+	what string
+	do   func(context.Context) error
+}
+
+// run runs measurements. Those that leave little memory behind come first, because memory that has
+// been freed would hide what the next measurement uses.
+func (c *Client) run(ctx context.Context, steps []step) error {
+	for _, step := range steps {
 		if err := step.do(ctx); err != nil {
 			return fmt.Errorf("%s: %s: %w", c.Rival, step.what, err)
 		}

@@ -3,8 +3,10 @@ package load
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"sync"
 	"time"
 
@@ -36,24 +38,73 @@ func (c *Client) watches(ctx context.Context) error {
 	if err := c.newNamespace(ctx, namespace); err != nil {
 		return err
 	}
+	if err := c.growingWatches(ctx, namespace); err != nil {
+		return err
+	}
+	for _, n := range watcherCounts {
+		for range windows {
+			if err := c.liveMemoryOfWatches(ctx, namespace, n); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// liveMemoryOfWatches measures what the API server cannot collect while n more watches are open. Unlike the
+// memory of the process, this does not depend on how much unused heap it happens to have.
+func (c *Client) liveMemoryOfWatches(ctx context.Context, namespace string, n int) error {
+	ctx, cancel := context.WithCancel(ctx)
+	crowd := &crowd{}
+	defer crowd.gone.Wait()
+	defer cancel()
+	before, err := c.liveMemory(ctx)
+	if err != nil {
+		return err
+	}
+	if err := crowd.grow(ctx, c, namespace, n); err != nil {
+		return err
+	}
+	after, err := c.liveMemory(ctx)
+	if err != nil {
+		return err
+	}
+	s := compare.Series{Group: "Watches", Name: "live heap and stack per watch", Unit: "KiB", Of: "watches"}
+	c.add(s, n, max(0, after-before)/1024/float64(n))
+	return nil
+}
+
+var memStats = regexp.MustCompile(`(?m)^# HeapAlloc = (\d+)$(?s:.*)^# Stack = (\d+) `)
+
+// liveMemory returns the bytes in the API server's heap and stacks after garbage collections. The second
+// collection empties the pools.
+func (c *Client) liveMemory(ctx context.Context) (bytes float64, err error) {
+	var profile []byte
+	for range 2 {
+		if profile, err = c.admin.Discovery().RESTClient().Get().AbsPath("/debug/pprof/heap").Param("gc", "1").Param("debug", "1").DoRaw(ctx); err != nil {
+			return 0, err
+		}
+	}
+	m := memStats.FindSubmatch(profile)
+	if m == nil {
+		return 0, errors.New("the heap profile has no statistics")
+	}
+	var heap, stacks float64
+	_, err = fmt.Sscan(string(m[1])+" "+string(m[2]), &heap, &stacks)
+	return heap + stacks, err
+}
+
+// growingWatches measures the memory of the processes, and how long an event takes.
+func (c *Client) growingWatches(ctx context.Context, namespace string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	crowd := &crowd{}
 	defer crowd.gone.Wait()
 	defer cancel()
 	time.Sleep(settle)
 	before := c.Memory()
-	var client kubernetes.Interface
 	for _, n := range watcherCounts {
-		for ; crowd.size < n; crowd.size++ {
-			if crowd.size%watchersPerConnection == 0 {
-				var err error
-				if client, err = c.connect(); err != nil {
-					return err
-				}
-			}
-			if err := crowd.join(ctx, client, namespace); err != nil {
-				return err
-			}
+		if err := crowd.grow(ctx, c, namespace, n); err != nil {
+			return err
 		}
 		time.Sleep(settle)
 		s := compare.Series{Group: "Watches", Name: "memory per watch", Unit: "KiB", Of: "watches"}
@@ -98,6 +149,22 @@ const patience = 10 * time.Minute
 type crowd struct {
 	size        int
 	heard, gone sync.WaitGroup
+	client      kubernetes.Interface // of the latest watches
+}
+
+// grow opens watches until there are n.
+func (c *crowd) grow(ctx context.Context, from *Client, namespace string, n int) (err error) {
+	for ; c.size < n; c.size++ {
+		if c.size%watchersPerConnection == 0 {
+			if c.client, err = from.connect(); err != nil {
+				return err
+			}
+		}
+		if err := c.join(ctx, c.client, namespace); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // join opens a watch from the current state. Events are JSON, one per line.
