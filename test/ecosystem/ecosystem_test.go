@@ -2,7 +2,11 @@ package ecosystem
 
 import (
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/cgi"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -24,6 +28,7 @@ const patience = 4 * time.Minute
 //	tool PROGRAM...            put programs into the PATH; they run on the box, as administrator
 //	image PROGRAM TAG ARGS...  import an image that runs the program with these first arguments
 //	sources PROGRAM...         make links with these names to the modules of the programs
+//	serve-git DIR              serve the repositories in a directory to pods, at $GIT
 func TestEcosystem(t *testing.T) {
 	files := scripts(t)
 	if err := host.Usable(); err != nil {
@@ -37,7 +42,7 @@ func TestEcosystem(t *testing.T) {
 			b.ImportBox()
 			commands := script.Commands()
 			for name, command := range map[string]func(*testscript.TestScript, []string){
-				"kubectl": kubectl, "tool": b.tool, "image": b.image, "sources": link, "until": until,
+				"kubectl": kubectl, "tool": b.tool, "image": b.image, "sources": link, "serve-git": b.serveGit, "until": until,
 			} {
 				commands[name] = func(ts *testscript.TestScript, neg bool, args []string) {
 					if neg || len(args) == 0 {
@@ -114,6 +119,20 @@ func (b *box) image(ts *testscript.TestScript, args []string) {
 	path := ts.MkAbs("image.tar")
 	ts.Check(os.WriteFile(path, archive, 0o600))
 	b.Import(path)
+}
+
+func (b *box) serveGit(ts *testscript.TestScript, args []string) {
+	git, err := exec.LookPath("git")
+	ts.Check(err)
+	var listener net.Listener
+	ts.Check(b.Inside(func() (err error) {
+		listener, err = net.Listen("tcp", net.JoinHostPort(b.Addr.String(), "0"))
+		return err
+	}))
+	server := &http.Server{Handler: &cgi.Handler{Path: git, Args: []string{"http-backend"}, Env: []string{"GIT_HTTP_EXPORT_ALL=1", "GIT_PROJECT_ROOT=" + ts.MkAbs(args[0])}}}
+	go server.Serve(listener)
+	ts.Defer(func() { server.Close() })
+	ts.Setenv("GIT", "http://"+listener.Addr().String())
 }
 
 func link(ts *testscript.TestScript, args []string) {

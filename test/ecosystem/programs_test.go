@@ -26,9 +26,12 @@ const prometheusOperator = "github.com/prometheus-operator/prometheus-operator"
 var programs = map[string]program{
 	"cert-manager":               {"certmanager", ".", "github.com/cert-manager/cert-manager"},
 	"helm":                       {"programs", "helm.sh/helm/v4/cmd/helm", ""},
+	"kustomize-controller":       {"flux", "github.com/fluxcd/kustomize-controller", "github.com/fluxcd/kustomize-controller"},
+	"metrics-server":             {"metricsserver", "sigs.k8s.io/metrics-server/cmd/metrics-server", "sigs.k8s.io/metrics-server"},
 	"operator":                   {"programs", "./operator", ""},
 	"prometheus-config-reloader": {"programs", prometheusOperator + "/cmd/prometheus-config-reloader", ""},
 	"prometheus-operator":        {"programs", prometheusOperator + "/cmd/operator", prometheusOperator},
+	"source-controller":          {"flux", "github.com/fluxcd/source-controller", "github.com/fluxcd/source-controller"},
 }
 
 // building lets one program be built at a time, so that the next one finds their common packages in
