@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
-	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -97,7 +96,6 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 			delete(out.Header, name)
 		}
 	}
-	removeProtocolTokens(out.Header)
 	r.SetXForwarded()
 	transport.SetAuthProxyHeaders(out, x.user.GetName(), x.user.GetUID(), x.user.GetGroups(), x.user.GetExtra())
 }
@@ -121,15 +119,6 @@ func (x *exchange) inspect(resp *http.Response) error {
 	}
 	resp.Body = x
 	return nil
-}
-
-// removeProtocolTokens removes bearer tokens from the WebSocket subprotocols. Authentication leaves them there if
-// the client has other credentials as well.
-func removeProtocolTokens(h http.Header) {
-	const name, prefix = "Sec-Websocket-Protocol", "base64url.bearer.authorization.k8s.io."
-	if offered := strings.Join(h[name], ","); strings.Contains(offered, prefix) {
-		h.Set(name, strings.Join(slices.DeleteFunc(strings.Split(offered, ","), func(p string) bool { return strings.Contains(p, prefix) }), ","))
-	}
 }
 
 // Read reads the server's response, and records an interruption.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
@@ -50,12 +51,23 @@ func (c *call) askAuthenticator() error {
 		c.closeHTTP2()
 		return unauthenticated(err)
 	}
-	c.r.Header.Del("Authorization")
+	removeTokens(c.r.Header)
 	c.setUser(resp.User)
 	if resp.User.GetName() == user.Anonymous {
 		c.closeHTTP2()
 	}
 	return nil
+}
+
+// removeTokens removes all bearer tokens, also those that the authenticator did not need, so that they do not
+// reach the pods, nodes and aggregated servers to which requests are forwarded.
+func removeTokens(h http.Header) {
+	h.Del("Authorization")
+	const protocols, prefix = "Sec-Websocket-Protocol", "base64url.bearer.authorization.k8s.io."
+	if offered := strings.Join(h[protocols], ","); strings.Contains(offered, prefix) {
+		rest := slices.DeleteFunc(strings.Split(offered, ","), func(p string) bool { return strings.Contains(p, prefix) })
+		h.Set(protocols, strings.Join(rest, ","))
+	}
 }
 
 // unauthenticated returns the error for a client without valid credentials. It contains the reason
