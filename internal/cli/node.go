@@ -11,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 	"k8s.io/apimachinery/pkg/util/duration"
+	"k8s.io/client-go/kubernetes"
 
 	"skiff/server/membership"
 )
@@ -35,15 +36,24 @@ func listServers(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	list, err := askServers(c, client, "node list")
+	if err != nil {
+		return err
+	}
+	return writeServers(c.App.Writer, list, time.Now())
+}
+
+// askServers returns the cluster's servers. what is the command, for errors.
+func askServers(c *cli.Context, client kubernetes.Interface, what string) ([]membership.Member, error) {
 	answer, err := ask(c.Context, client.Discovery().RESTClient().Get().AbsPath(membership.Path))
 	if err != nil {
-		return apiError("node list", err)
+		return nil, apiError(what, err)
 	}
 	var list []membership.Member
 	if err := json.Unmarshal(answer, &list); err != nil {
-		return fmt.Errorf("node list: cannot read the server's answer: %w", err)
+		return nil, fmt.Errorf("%s: cannot read the server's answer: %w", what, err)
 	}
-	return writeServers(c.App.Writer, list, time.Now())
+	return list, nil
 }
 
 // writeServers writes a table, in the order in which the servers joined.

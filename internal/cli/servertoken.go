@@ -68,7 +68,6 @@ func deleteServerToken(c *cli.Context, client kubernetes.Interface, id string) (
 
 // usesEtcd reports whether the cluster is known to keep its state in an external etcd.
 func usesEtcd(c *cli.Context, client kubernetes.Interface) bool {
-	var members []membership.Member
-	answer, err := ask(c.Context, client.Discovery().RESTClient().Get().AbsPath(membership.Path))
-	return err == nil && json.Unmarshal(answer, &members) == nil && slices.ContainsFunc(members, func(m membership.Member) bool { return m.External })
+	members, err := askServers(c, client, "token create")
+	return err == nil && slices.ContainsFunc(members, func(m membership.Member) bool { return m.External })
 }
