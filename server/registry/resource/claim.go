@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	resourcev1 "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1validation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -78,8 +79,13 @@ func (v *validator) fullyQualifiedName(name *resourcev1.FullyQualifiedName, fld 
 		return
 	}
 	v.qualifiedName(string(*name), fld)
-	if !strings.Contains(string(*name), "/") {
+	switch parts := strings.Split(string(*name), "/"); {
+	case len(parts) == 1:
 		v.invalid(fld, string(*name), "a fully qualified name must be a domain and a name separated by a slash")
+	case len(parts) == 2 && parts[0] != strings.ToLower(parts[0]): // only the names of drivers may have capitals
+		for _, msg := range content.IsDNS1123Subdomain(parts[0]) {
+			v.invalid(fld, parts[0], "prefix: "+msg)
+		}
 	}
 }
 

@@ -62,7 +62,7 @@ spec:
     requests:
     - {name: a, exactly: {deviceClassName: c, adminAccess: true, tolerations: [{operator: Exists, value: v}]}}
     - {name: b, firstAvailable: [{name: s, deviceClassName: c}, {name: s, deviceClassName: c}]}
-    constraints: [{requests: [a, b/s, b/t], matchAttribute: short}, {distinctAttribute: a/b/c}]
+    constraints: [{requests: [a, b/s, b/t], matchAttribute: short}, {distinctAttribute: a/b/c}, {matchAttribute: Europe/Berlin}]
     config: [{opaque: {driver: a.b, parameters: [1]}}]`)
 	defaultClaim(&claim.Spec)
 	wantErrors(t, Deps{}.validateClaim(t.Context(), claim),
@@ -71,6 +71,7 @@ spec:
 		"spec.devices.requests[1].firstAvailable[1] Duplicate",
 		"spec.devices.constraints[0].requests[2] Invalid",
 		"spec.devices.constraints[0].matchAttribute Invalid",
+		"spec.devices.constraints[2].matchAttribute Invalid",
 		"spec.devices.config[0].opaque.parameters Invalid",
 	)
 }
