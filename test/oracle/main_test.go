@@ -29,7 +29,7 @@ const long = 300
 func rounds(t *testing.T) int {
 	text := os.Getenv("SKIFF_ORACLE_ROUNDS")
 	if text == "" {
-		return 4
+		return 10
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil {

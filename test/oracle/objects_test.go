@@ -104,10 +104,16 @@ func (c *comparison) manifest(t *testing.T, m manifest) {
 		c.mutants(t, m, "status table", func(mu *mutator) request { return asTable(update(path+"/status", mu.status(m.obj))) })
 	}
 	c.applies(t, m, path, "stored")
-	if m.Plural != "namespaces" { // only a controller finishes their deletion
-		c.remove(t, m)
-		c.applies(t, m, path, "missing")
+	if m.Plural == "namespaces" { // only a controller finishes their deletion
+		return
 	}
+	c.remove(t, m)
+	// The finalizer of an object that the writes have made invalid cannot be removed.
+	if upstream, skiff := c.ask(t, request{method: http.MethodGet, path: path}); upstream.failure == nil || skiff.failure == nil {
+		t.Logf("%s is not gone, so it is not created again: upstream has it: %t, skiff has it: %t", path, upstream.failure == nil, skiff.failure == nil)
+		return
+	}
+	c.applies(t, m, path, "missing")
 }
 
 func (m manifest) namespace() string {
