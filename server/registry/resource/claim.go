@@ -84,7 +84,7 @@ func (v *validator) fullyQualifiedName(name *resourcev1.FullyQualifiedName, fld 
 		v.invalid(fld, string(*name), "a fully qualified name must be a domain and a name separated by a slash")
 	case len(parts) == 2 && parts[0] != strings.ToLower(parts[0]): // only the names of drivers may have capitals
 		for _, msg := range content.IsDNS1123Subdomain(parts[0]) {
-			v.invalid(fld, parts[0], "prefix: "+msg)
+			v.invalid(fld, parts[0], "prefix: %s", msg)
 		}
 	}
 }
