@@ -7,3 +7,9 @@ var (
 	ApplyDirectly   = Manager.apply
 	ApplyByLibrary  = Manager.applyByLibrary
 )
+
+// The conversions, for tests that compare them with the library's.
+var (
+	ContentOf     = Version.contentOf
+	ChangedObject = Version.changedObject
+)

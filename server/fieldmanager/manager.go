@@ -225,7 +225,7 @@ func (m Manager) apply(live runtime.Object, config *unstructured.Unstructured, m
 	if own.setFields(applied); !equal(before, after) {
 		own.Time = now()
 	}
-	obj, err := m.objectOf(after)
+	obj, err := m.changedObject(t, live, before, after)
 	if err != nil {
 		return nil
 	}
@@ -255,22 +255,4 @@ func WithoutEntries(obj runtime.Object) runtime.Object {
 	}
 	Entries{}.SetIn(out)
 	return out
-}
-
-// contentOf returns an object's content with its kind and without managed fields. It must not be
-// modified.
-func (v Version) contentOf(obj runtime.Object) (map[string]any, error) {
-	obj = WithoutEntries(obj)
-	obj.GetObjectKind().SetGroupVersionKind(v.Kind)
-	return runtime.DefaultUnstructuredConverter.ToUnstructured(obj)
-}
-
-// objectOf returns a new object that shares nothing with content.
-func (v Version) objectOf(content map[string]any) (runtime.Object, error) {
-	obj := v.New()
-	if u, ok := obj.(runtime.Unstructured); ok {
-		u.SetUnstructuredContent(runtime.DeepCopyJSON(content))
-		return obj, nil
-	}
-	return obj, runtime.DefaultUnstructuredConverter.FromUnstructured(content, obj)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -64,6 +65,7 @@ func (g generator) object() map[string]any {
 		func(e *runtime.RawExtension, _ randfill.Continue) {
 			e.Raw = []byte(pick(g.Rand, `{"a":1}`, `{"b":{}}`))
 		},
+		func(j *apiextensionsv1.JSON, _ randfill.Continue) { j.Raw = []byte(pick(g.Rand, `1`, `["a"]`)) },
 		func(*[]metav1.ManagedFieldsEntry, randfill.Continue) {},
 	).Fill(obj)
 	return g.contentOf(obj)
