@@ -119,16 +119,6 @@ func (v *version) pruneRequest(obj runtime.Object) ([]string, error) {
 	return append(unknown, more...), err
 }
 
-// coerceMetadata reduces an object's metadata to the fields of ObjectMeta. It returns the paths of the
-// others if report is set.
-func coerceMetadata(obj map[string]any, report bool) ([]string, error) {
-	meta, found, unknown, err := objectmeta.GetObjectMetaWithOptions(obj, objectmeta.ObjectMetaOptions{ReturnUnknownFieldPaths: report})
-	if err != nil || !found {
-		return nil, err
-	}
-	return unknown, objectmeta.SetObjectMeta(obj, meta)
-}
-
 type pruneOptions struct {
 	// report makes prune return the paths of the removed fields.
 	report bool
