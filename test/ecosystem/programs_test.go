@@ -26,6 +26,7 @@ const prometheusOperator = "github.com/prometheus-operator/prometheus-operator"
 var programs = map[string]program{
 	"cert-manager":               {"certmanager", ".", "github.com/cert-manager/cert-manager"},
 	"helm":                       {"programs", "helm.sh/helm/v4/cmd/helm", ""},
+	"kubectl-1.36":               {"kubectl", ".", ""},
 	"kustomize-controller":       {"flux", "github.com/fluxcd/kustomize-controller", "github.com/fluxcd/kustomize-controller"},
 	"metrics-server":             {"metricsserver", "sigs.k8s.io/metrics-server/cmd/metrics-server", "sigs.k8s.io/metrics-server"},
 	"operator":                   {"programs", "./operator", ""},
