@@ -35,25 +35,39 @@ func TestEcosystem(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
-			t.Parallel()
-			b := &box{host.New(t, host.Config{ResolvConf: "search lan.example\n"})}
-			b.Start()
-			b.ImportBox()
-			commands := script.Commands()
-			for name, command := range map[string]func(*testscript.TestScript, []string){
-				"kubectl": kubectl, "tool": b.tool, "image": b.image, "sources": link, "serve-git": b.serveGit, "until": until,
-			} {
-				commands[name] = func(ts *testscript.TestScript, neg bool, args []string) {
-					if neg || len(args) == 0 {
-						ts.Fatalf("%s needs arguments, and cannot be negated", name)
-					}
-					command(ts, args)
-				}
-			}
-			testscript.Run(t, testscript.Params{Files: []string{file}, Setup: b.setup, Cmds: commands})
-		})
+		name := strings.TrimSuffix(filepath.Base(file), ".txtar")
+		if versions[name] == nil {
+			t.Run(name, func(t *testing.T) { run(t, file, "") })
+		}
+		for _, version := range versions[name] {
+			t.Run(name+"-"+version, func(t *testing.T) { run(t, file, version) })
+		}
 	}
+}
+
+// versions has the scripts that run once for each of several values of $VERSION.
+var versions = map[string][]string{"kubectl": {"1.36", "1.38"}}
+
+func run(t *testing.T, file, version string) {
+	t.Parallel()
+	b := &box{host.New(t, host.Config{ResolvConf: "search lan.example\n"})}
+	b.Start()
+	b.ImportBox()
+	commands := script.Commands()
+	for name, command := range map[string]func(*testscript.TestScript, []string){
+		"kubectl": kubectl, "tool": b.tool, "image": b.image, "sources": link, "serve-git": b.serveGit, "until": until,
+	} {
+		commands[name] = func(ts *testscript.TestScript, neg bool, args []string) {
+			if neg || len(args) == 0 {
+				ts.Fatalf("%s needs arguments, and cannot be negated", name)
+			}
+			command(ts, args)
+		}
+	}
+	testscript.Run(t, testscript.Params{Files: []string{file}, Cmds: commands, Setup: func(e *testscript.Env) error {
+		e.Setenv("VERSION", version)
+		return b.setup(e)
+	}})
 }
 
 // scripts returns the scripts that $SKIFF_ECOSYSTEM names, which can be "all".

@@ -1,6 +1,7 @@
 package ecosystem
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -27,6 +28,7 @@ var programs = map[string]program{
 	"cert-manager":               {"certmanager", ".", "github.com/cert-manager/cert-manager"},
 	"helm":                       {"programs", "helm.sh/helm/v4/cmd/helm", ""},
 	"kubectl-1.36":               {"kubectl", ".", ""},
+	"kubectl-1.38":               {"kubectlnext", ".", ""},
 	"kustomize-controller":       {"flux", "github.com/fluxcd/kustomize-controller", "github.com/fluxcd/kustomize-controller"},
 	"metrics-server":             {"metricsserver", "sigs.k8s.io/metrics-server/cmd/metrics-server", "sigs.k8s.io/metrics-server"},
 	"operator":                   {"programs", "./operator", ""},
@@ -34,6 +36,9 @@ var programs = map[string]program{
 	"prometheus-operator":        {"programs", prometheusOperator + "/cmd/operator", prometheusOperator},
 	"source-controller":          {"flux", "github.com/fluxcd/source-controller", "github.com/fluxcd/source-controller"},
 }
+
+// toolchains has the versions of Go for the directories that need a newer one than Skiff.
+var toolchains = map[string]string{"kubectlnext": "go1.27.3"}
 
 // building lets one program be built at a time, so that the next one finds their common packages in
 // the cache.
@@ -50,7 +55,8 @@ func build(name string) (string, error) {
 	if !found {
 		return "", fmt.Errorf("there is no program %q", name)
 	}
-	return output("../../scripts/cached-binary", p.dir, p.pkg, name, "-s -w")
+	toolchain := cmp.Or(toolchains[p.dir], os.Getenv("GOTOOLCHAIN"))
+	return output("env", "GOTOOLCHAIN="+toolchain, "../../scripts/cached-binary", p.dir, p.pkg, name, "-s -w")
 }
 
 // fromConda returns the path of an executable from conda-forge. Prometheus takes very long to compile,
