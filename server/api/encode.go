@@ -21,6 +21,8 @@ type stored struct {
 	value    []byte
 	revision int64
 	obj      registry.Object
+	// cache is shared by the objects of a list, and nil for others.
+	cache *transcode.Cache
 }
 
 func (e *endpoint) object(s stored) (registry.Object, error) {
@@ -91,7 +93,7 @@ func (e *endpoint) appendStoredJSON(dst []byte, s stored, typed bool) ([]byte, b
 	if typed {
 		typ.APIVersion, typ.Kind = e.apiVersion, e.res.Kind
 	}
-	return message.AppendJSON(dst, s.value, s.revision, typ)
+	return message.AppendJSON(dst, s.value, s.revision, typ, s.cache)
 }
 
 // partialMessage reads the metadata of any kind: that is always the first field.
@@ -102,7 +104,7 @@ func (e *endpoint) appendPartialJSON(dst []byte, o output, s stored) ([]byte, bo
 	if !e.store.Protobuf() || s.value == nil {
 		return dst, false
 	}
-	return partialMessage().AppendJSON(dst, s.value, s.revision, o.metaType("PartialObjectMetadata"))
+	return partialMessage().AppendJSON(dst, s.value, s.revision, o.metaType("PartialObjectMetadata"), s.cache)
 }
 
 func (e *endpoint) metadata(s stored) (*metav1.ObjectMeta, error) {

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/server/registry"
+	"skiff/server/transcode"
 )
 
 // respondList writes a list one object at a time, to avoid decoding the whole list at once.
@@ -22,9 +23,9 @@ func (c *call) respondList(o output, list registry.List) error {
 	case o.shape == partial:
 		return notAcceptable(fmt.Sprintf("you requested PartialObjectMetadata, but the requested object is a list (%s)", c.endpoint.res.ListKindName()))
 	case o.shape == table:
-		items := make([]stored, len(list.Items))
+		items, cache := make([]stored, len(list.Items)), new(transcode.Cache)
 		for i, it := range list.Items {
-			items[i] = stored{key: it.Key, value: it.Value, revision: it.Revision}
+			items[i] = stored{key: it.Key, value: it.Value, revision: it.Revision, cache: cache}
 		}
 		return c.respondTable(200, o, list, items)
 	case o.media == mediaProtobuf && c.endpoint.raw && o.shape == whole:
@@ -147,11 +148,12 @@ func (c *call) respondJSONList(o output, list registry.List) error {
 		return err
 	}
 	buf = append(buf, `,"items":[`...)
+	cache := new(transcode.Cache)
 	for i, it := range list.Items {
 		if i > 0 {
 			buf = append(buf, ',')
 		}
-		if buf, err = c.appendJSONItem(buf, compact, stored{key: it.Key, value: it.Value, revision: it.Revision}); err != nil {
+		if buf, err = c.appendJSONItem(buf, compact, stored{key: it.Key, value: it.Value, revision: it.Revision, cache: cache}); err != nil {
 			return err
 		}
 		if !whole {

@@ -18,6 +18,7 @@ type encoder struct {
 	spans []span
 	// revision is the next resourceVersion, or 0 once that has been written.
 	revision int64
+	cache    *Cache
 	depth    int
 	failed   bool
 }
@@ -28,11 +29,12 @@ type span struct{ start, end uint32 }
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
 // AppendJSON appends the JSON of an object that is stored without its type and resourceVersion. The
-// type's values must need no escaping. If the result is false, dst is returned unchanged.
-func (m *Message) AppendJSON(dst, data []byte, revision int64, typ metav1.TypeMeta) ([]byte, bool) {
+// type's values must need no escaping. cache may be nil. If the result is false, dst is returned
+// unchanged.
+func (m *Message) AppendJSON(dst, data []byte, revision int64, typ metav1.TypeMeta, cache *Cache) ([]byte, bool) {
 	e := encoders.Get().(*encoder)
 	defer encoders.Put(e)
-	*e = encoder{out: dst, spans: e.spans[:0], revision: revision}
+	*e = encoder{out: dst, spans: e.spans[:0], revision: revision, cache: cache}
 	if typ.Kind != "" {
 		e.out = append(append(e.out, `,"kind":"`...), typ.Kind...)
 		e.out = append(append(append(e.out, `","apiVersion":"`...), typ.APIVersion...), '"')
@@ -40,7 +42,7 @@ func (m *Message) AppendJSON(dst, data []byte, revision int64, typ metav1.TypeMe
 	e.fields(m, data)
 	e.enclose(len(dst), '{', '}')
 	out := e.out
-	e.out = nil
+	e.out, e.cache = nil, nil
 	if e.failed {
 		return dst, false
 	}
@@ -93,7 +95,10 @@ func (e *encoder) fields(m *Message, data []byte) {
 	for i := range m.fields {
 		f := &m.fields[i]
 		s := e.spans[base+f.number]
-		if value := data[s.start:s.end]; !f.omitEmpty || f.kind == kindResourceVersion || len(value) > 0 && (f.shape != single || !isZero(value)) {
+		switch value := data[s.start:s.end]; {
+		case len(value) >= minCached && len(value) <= maxCached && e.cache != nil && f.kind != kindResourceVersion:
+			e.cachedField(f, value)
+		case !f.omitEmpty || f.kind == kindResourceVersion || len(value) > 0 && (f.shape != single || !isZero(value)):
 			e.field(f, value)
 		}
 	}

@@ -1,7 +1,7 @@
 // Package transcode converts the protobuf of built-in kinds to JSON without decoding it into Go
 // values. The result is the same, byte for byte, as that of Unmarshal and json.Marshal.
 //
-//	js, ok := transcode.For(&corev1.Pod{}).AppendJSON(nil, value, revision, metav1.TypeMeta{})
+//	js, ok := transcode.For(&corev1.Pod{}).AppendJSON(nil, value, revision, metav1.TypeMeta{}, nil)
 //
 // It only reads protobuf as the generated code writes it. For anything else it reports false, and
 // the caller decodes the value instead.

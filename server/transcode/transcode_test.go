@@ -89,7 +89,7 @@ func TestLikeDecoding(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, ok := transcode.For(obj).AppendJSON([]byte("["), value, 7, typ)
+			got, ok := transcode.For(obj).AppendJSON([]byte("["), value, 7, typ, nil)
 			if !ok {
 				t.Errorf("%s, seed %d: not transcoded", kind, seed)
 				break
@@ -105,6 +105,24 @@ func TestLikeDecoding(t *testing.T) {
 	}
 }
 
+// TestCache encodes a list whose objects differ in one part at a time, or only in their revision.
+func TestCache(t *testing.T) {
+	pod, cache := &corev1.Pod{}, new(transcode.Cache)
+	parts := []any{&pod.ObjectMeta, &pod.Labels, &pod.Spec.Containers, &pod.Spec.InitContainers, &pod.Status, new(int)}
+	for i := range int64(300) {
+		filler(i % 7).Fill(parts[i%int64(len(parts))])
+		pod.Spec.Hostname = strings.Repeat(string(rune('a'+i%2)), 40)
+		value, err := pod.Marshal()
+		if err != nil {
+			t.Fatal(err)
+		}
+		want, _ := transcode.For(pod).AppendJSON(nil, value, i+1, metav1.TypeMeta{}, nil)
+		if got, ok := transcode.For(pod).AppendJSON(nil, value, i+1, metav1.TypeMeta{}, cache); !ok || string(got) != string(want) {
+			t.Fatalf("object %d:\ngot  %s\nwant %s", i, got, want)
+		}
+	}
+}
+
 // TestBrokenFields checks that managed fields cannot end a document early or make it invalid.
 func TestBrokenFields(t *testing.T) {
 	tooDeep := strings.Repeat(`{"a":`, 10001) + `{}` + strings.Repeat(`}`, 10001)
@@ -115,7 +133,7 @@ func TestBrokenFields(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if js, ok := transcode.For(pod).AppendJSON(nil, value, 1, metav1.TypeMeta{}); ok {
+		if js, ok := transcode.For(pod).AppendJSON(nil, value, 1, metav1.TypeMeta{}, nil); ok {
 			t.Errorf("%s: got %s", raw, js)
 		}
 	}
@@ -134,7 +152,7 @@ func FuzzAppendJSON(f *testing.F) {
 		f.Add(value[:len(value)/2])
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
-		if js, ok := transcode.For(&corev1.Pod{}).AppendJSON(nil, value, 1, metav1.TypeMeta{}); ok && !json.Valid(js) {
+		if js, ok := transcode.For(&corev1.Pod{}).AppendJSON(nil, value, 1, metav1.TypeMeta{}, nil); ok && !json.Valid(js) {
 			t.Errorf("invalid JSON: %s", js)
 		}
 	})
