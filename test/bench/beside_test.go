@@ -79,6 +79,7 @@ func BenchmarkBeside(b *testing.B) {
 			{"nodes", measureNode},
 			{"api", measureAPI((*load.Client).Run)},
 			{"extensions", measureAPI((*load.Client).RunExtensions)},
+			{"definitions", measureAPI((*load.Client).RunDefinitions)},
 			{"store", measureStore},
 		} {
 			for _, s := range all {

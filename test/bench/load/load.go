@@ -75,10 +75,15 @@ func (c *Client) Run(ctx context.Context) error {
 func (c *Client) RunExtensions(ctx context.Context) error {
 	return c.run(ctx, []step{
 		{"apply", c.applies},
-		{"define", c.definitions},
 		{"custom resources", c.customResources},
 		{"policies", c.policies},
 	})
+}
+
+// RunDefinitions measures CustomResourceDefinitions. It needs a new cluster, and leaves a thousand
+// of them behind, which would slow down other measurements.
+func (c *Client) RunDefinitions(ctx context.Context) error {
+	return c.run(ctx, []step{{"define", c.definitions}})
 }
 
 type step struct {
