@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"reflect"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
+	"skiff/server/fieldmanager"
 	"skiff/server/registry"
 )
 
@@ -97,6 +99,12 @@ func (p *patcher) merge(live runtime.Object) (runtime.Object, error) {
 	}
 	p.c.warnStrict([]error{p.config.duplicates})
 	return out, nil
+}
+
+// changesNothing reports whether an apply has at most changed the managers of a custom resource's object.
+// Defaults would make it a change, again and again if the storage version lacks their fields.
+func changesNothing(obj, old registry.Object) bool {
+	return reflect.DeepEqual(fieldmanager.WithoutEntries(obj), fieldmanager.WithoutEntries(old))
 }
 
 // checkNew rejects a configuration for a missing object if it is meant for one that existed.

@@ -111,7 +111,7 @@ func (c *call) patch(rules *registry.Strategy) error {
 	if p.config == nil {
 		hooks = c.tracked(hooks, opts.FieldManager)
 	} else {
-		write.Create, write.Creating = true, c.mayCreate
+		write.Create, write.Creating, write.SkipDefaults = true, c.mayCreate, changesNothing
 		write.CreateHooks = c.hooks(admission.Create, c.info.Name, asCreate(opts), write.DryRun)
 	}
 	w, err := c.endpoint.store.Update(c.ctx, c.namespace(), c.info.Name, p.object, hooks, write)

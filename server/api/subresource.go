@@ -193,12 +193,14 @@ func (c *call) scale(opts *metav1.UpdateOptions, change func(context.Context, *a
 		}
 		c.sub.Scale.Set(obj, after.Spec.Replicas)
 		return obj, passFields(after, obj)
-	}, registry.Hooks{}, registry.UpdateOptions{DryRun: dryRun})
+	}, registry.Hooks{}, registry.UpdateOptions{DryRun: dryRun, SkipDefaults: always})
 	if err != nil {
 		return err
 	}
 	return c.respondScale(200, o, w.Object)
 }
+
+func always(_, _ registry.Object) bool { return true }
 
 func (c *call) admitScale(opts *metav1.UpdateOptions, before, after *autoscalingv1.Scale, dryRun bool) error {
 	if len(c.s.cfg.Admission) == 0 {

@@ -32,6 +32,10 @@ type UpdateOptions struct {
 	Creating func(ctx context.Context) error
 	// CreateHooks replace the hooks if the object is created.
 	CreateHooks Hooks
+	// SkipDefaults, if not nil, reports whether the changed object only keeps the defaults that it
+	// got from the Codec when it was read. Objects without a Codec get none then, so it is not
+	// called for them.
+	SkipDefaults func(obj, old Object) bool
 }
 
 // Update updates an object, or creates it if that is allowed.
@@ -79,6 +83,9 @@ func (s *Store) updateOnce(ctx context.Context, key, name string, item store.Ite
 	if err != nil {
 		return WriteResult{}, err
 	}
+	if f := s.defaults(rules); f != nil && (s.res.Codec == nil || opts.SkipDefaults == nil || !opts.SkipDefaults(obj, old)) {
+		f(obj)
+	}
 	if err := s.prepareUpdate(ctx, rules, obj, old, h); err != nil {
 		return WriteResult{}, err
 	}
@@ -95,11 +102,8 @@ func (s *Store) updateOnce(ctx context.Context, key, name string, item store.Ite
 	return s.replace(ctx, key, item, obj, old, h, opts.DryRun)
 }
 
-// prepareUpdate performs the steps from defaulting to validation.
+// prepareUpdate performs the steps from mutating admission to validation.
 func (s *Store) prepareUpdate(ctx context.Context, rules *Strategy, obj, old Object, h Hooks) error {
-	if f := s.defaults(rules); f != nil {
-		f(obj)
-	}
 	dedupOwners(ctx, obj, duplicateOwners)
 	if err := h.admit(ctx, obj, old); err != nil {
 		return err
