@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -108,6 +109,16 @@ func (v versions) Version(gv schema.GroupVersion) (fieldmanager.Version, bool) {
 		return fieldmanager.Version{}, false
 	}
 	return e.managed(), true
+}
+
+// Filters implements fieldmanager.Versions. The versions of a custom resource have their own
+// subresources, and upstream only shares the filter among those that have the written one.
+func (v versions) Filters(other schema.GroupVersion, subresource string) bool {
+	if v.endpoint.version.Resource == nil {
+		return true
+	}
+	e, err := v.of(other.WithKind(v.kind.Kind))
+	return err == nil && slices.ContainsFunc(e.res.Subresources, func(s registry.Subresource) bool { return s.Name == subresource })
 }
 
 // ConvertVersion implements fieldmanager.Versions.

@@ -73,14 +73,21 @@ func (m Manager) library(live, obj runtime.Object, migrating bool) (*managedfiel
 	if err := m.checkWork(live, obj, migrating); err != nil {
 		return nil, err
 	}
-	filter := m.Filter.forLibrary()
-	filters := map[fieldpath.APIVersion]fieldpath.Filter{fieldpath.APIVersion(m.Kind.GroupVersion().String()): filter}
-	for _, e := range live.(metav1.Object).GetManagedFields() {
-		filters[fieldpath.APIVersion(e.APIVersion)] = filter
-	}
 	s := scheme{m}
 	// The variant for custom resources differs only in that all versions convert through one hub.
-	return managedfields.NewDefaultCRDFieldManager(s, s, s, s, m.Kind, m.Kind.GroupVersion(), m.Subresource, filters)
+	return managedfields.NewDefaultCRDFieldManager(s, s, s, s, m.Kind, m.Kind.GroupVersion(), m.Subresource, m.filters(live))
+}
+
+// filters returns the filter for each version of live's managers that it applies to.
+func (m Manager) filters(live runtime.Object) map[fieldpath.APIVersion]fieldpath.Filter {
+	filter, own := m.Filter.forLibrary(), m.Kind.GroupVersion()
+	filters := map[fieldpath.APIVersion]fieldpath.Filter{fieldpath.APIVersion(own.String()): filter}
+	for _, e := range live.(metav1.Object).GetManagedFields() {
+		if gv, err := schema.ParseGroupVersion(e.APIVersion); err == nil && gv != own && m.Others != nil && m.Others.Filters(gv, m.Subresource) {
+			filters[fieldpath.APIVersion(e.APIVersion)] = filter
+		}
+	}
+	return filters
 }
 
 // scheme gives the library access to a manager's versions.

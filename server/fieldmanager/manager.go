@@ -48,6 +48,9 @@ type Version struct {
 type Versions interface {
 	// Version returns false if the version is not served.
 	Version(schema.GroupVersion) (Version, bool)
+	// Filters reports whether the filter of a write to a subresource, or to "", also protects the
+	// fields of managers that use another version.
+	Filters(other schema.GroupVersion, subresource string) bool
 	// ConvertVersion converts an object whose kind is set, without modifying it.
 	ConvertVersion(obj runtime.Object, to schema.GroupVersionKind) (runtime.Object, error)
 }
