@@ -26,8 +26,10 @@ func internal(d *definition) (*apiextensions.CustomResourceDefinition, field.Err
 	}
 	out.Spec.SelectableFields = checkable(out.Spec.SelectableFields, out.Spec.Validation)
 	for i := range out.Spec.Versions {
-		v := &out.Spec.Versions[i]
-		v.SelectableFields = checkable(v.SelectableFields, v.Schema)
+		// Only for a version does upstream's validation notice that the schema is empty.
+		if v := &out.Spec.Versions[i]; v.Schema != nil && v.Schema.OpenAPIV3Schema != nil {
+			v.SelectableFields = checkable(v.SelectableFields, v.Schema)
+		}
 	}
 	return out, nil
 }
