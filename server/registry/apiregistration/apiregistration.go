@@ -98,10 +98,12 @@ func validate(s *apiregistrationv1.APIService) field.ErrorList {
 	var errs field.ErrorList
 	want := spec.Version + "." + spec.Group
 	text := fmt.Sprintf("must be `spec.version+\".\"+spec.group`: %q", want)
-	if s.GenerateName != "" && s.GenerateName != want {
+	// What is not even a path segment is reported with the rest of the metadata.
+	wrong := func(name string) bool { return name != want && len(content.IsPathSegmentName(name)) == 0 }
+	if s.GenerateName != "" && wrong(s.GenerateName) {
 		errs = append(errs, field.Invalid(field.NewPath("metadata", "generateName"), s.GenerateName, text))
 	}
-	if s.Name != want {
+	if wrong(s.Name) {
 		errs = append(errs, field.Invalid(field.NewPath("metadata", "name"), s.Name, text))
 	}
 	if spec.Group == "" && spec.Version != "v1" {
