@@ -13,6 +13,8 @@ var masks = []struct {
 }{
 	{regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}`), "UID"},
 	{regexp.MustCompile(`kube-api-access-[a-z0-9]{5}`), "kube-api-access-XXXXX"},
+	{regexp.MustCompile(`selfType\d+`), "selfType"},                                         // the type of self in a validation rule
+	{regexp.MustCompile(`pkg/runtime/scheme\.go:\d+`), "pkg/api/legacyscheme/scheme.go:30"}, // as in a release, which is not built from modules
 	{regexp.MustCompile(`\b10\.43\.\d+\.\d+\b`), "10.43.0.0"},
 	{regexp.MustCompile(`([nN]odePort":|:)3\d{4}\b`), "${1}30000"},
 	{regexp.MustCompile(`"(\d+s|[2-9]m(\d+s)?)"`), `"0s"`}, // ages of what the test made
