@@ -16,16 +16,28 @@ import (
 // manager starts the names of the test's field managers. Upstream's controllers are others.
 const manager = "oracle"
 
-// applies compares a sequence of writes by several managers to a manifest, whose object is "stored"
-// or "missing" at the start. Each write is tried as a dry run, and repeated for real if both servers
-// agree.
-func (c *comparison) applies(t *testing.T, m manifest, path, start string) {
-	mu := c.mutator(m, "apply "+start)
-	for range c.rounds {
+// applies compares one long sequence of writes to a manifest's stored object, and short ones that start
+// without an object.
+func (c *comparison) applies(t *testing.T, m manifest, path string) {
+	c.applySequence(t, m, c.mutator(m, "apply stored"), path, c.rounds)
+	const short = 10
+	mu := c.mutator(m, "apply missing")
+	for range max(c.rounds/short, 1) {
+		c.remove(t, m)
+		c.applySequence(t, m, mu, path, short)
+	}
+}
+
+// applySequence compares writes by several managers. Each is tried as a dry run, and repeated for real
+// if both servers agree.
+func (c *comparison) applySequence(t *testing.T, m manifest, mu *mutator, path string, writes int) {
+	c.sequences++
+	for range writes {
 		verb, r := nextWrite(t, m, mu, path)
 		dry := r
 		dry.path += "&dryRun=All"
 		if c.check(t, m, verb, dry) && len(compare(c.ask(t, r))) > 0 {
+			c.cutShort++
 			return // the objects differ from here on, for example in allocated addresses
 		}
 	}

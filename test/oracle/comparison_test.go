@@ -23,8 +23,8 @@ type comparison struct {
 	seen map[string]bool
 	// codes counts upstream's responses by verb and status code. The code is 0 if it panicked.
 	codes map[string]map[int]int
-	// cutShort is the number of sequences that have diverged.
-	cutShort int
+	// sequences counts the sequences, and cutShort those that have diverged.
+	sequences, cutShort int
 }
 
 // newComparison starts both servers. section is the test's key in intended.yaml.
@@ -47,7 +47,10 @@ func (c *comparison) logCounts(t *testing.T) {
 	for _, verb := range union(c.codes, nil) {
 		t.Logf("%s: responses by code: %v", verb, c.codes[verb])
 	}
-	t.Logf("%d sequences were cut short", c.cutShort)
+	t.Logf("%d of %d sequences were cut short", c.cutShort, c.sequences)
+	for _, i := range c.intended {
+		t.Logf("%d intended differences match %s", i.matches, i.Difference)
+	}
 }
 
 // finish fails if nearly all requests with one of the verbs were refused, or none, because they then
@@ -83,7 +86,7 @@ func (c *comparison) await(t *testing.T, r request, text string) {
 	t.Helper()
 	for name, s := range map[string]server{"upstream": c.upstream, "skiff": c.skiff} {
 		var last response
-		err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, 5*time.Minute, true, func(context.Context) (done bool, err error) {
+		err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, time.Minute, true, func(context.Context) (done bool, err error) {
 			last, err = s.send(t, r)
 			return strings.Contains(string(last.Body), text), err
 		})
@@ -108,6 +111,7 @@ type sequence struct {
 }
 
 func (c *comparison) sequence(t *testing.T, given any) *sequence {
+	c.sequences++
 	return &sequence{comparison: c, t: t, history: []string{"given " + show(given)}}
 }
 

@@ -16,7 +16,7 @@ type intention struct {
 	Reason string `json:"reason"`
 
 	pattern *regexp.Regexp
-	seen    bool
+	matches int
 }
 
 type intentions []*intention
@@ -51,7 +51,8 @@ func (list intentions) cover(what string) bool {
 	covered := false
 	for _, i := range list {
 		if i.pattern.MatchString(what) {
-			i.seen, covered = true, true
+			i.matches++
+			covered = true
 		}
 	}
 	return covered
@@ -60,7 +61,7 @@ func (list intentions) cover(what string) bool {
 // checkUsed reports the entries that no difference matched.
 func (list intentions) checkUsed(t *testing.T) {
 	for _, i := range list {
-		if !i.seen {
+		if i.matches == 0 {
 			t.Errorf("this difference no longer exists, remove it from the list: %s", i.Difference)
 		}
 	}

@@ -103,17 +103,7 @@ func (c *comparison) manifest(t *testing.T, m manifest) {
 		c.mutants(t, m, "status", func(mu *mutator) request { return update(path+"/status", mu.status(m.obj)) })
 		c.mutants(t, m, "status table", func(mu *mutator) request { return asTable(update(path+"/status", mu.status(m.obj))) })
 	}
-	c.applies(t, m, path, "stored")
-	if m.Plural == "namespaces" { // only a controller finishes their deletion
-		return
-	}
-	c.remove(t, m)
-	// The finalizer of an object that the writes have made invalid cannot be removed.
-	if upstream, skiff := c.ask(t, request{method: http.MethodGet, path: path}); upstream.failure == nil || skiff.failure == nil {
-		t.Logf("%s is not gone, so it is not created again: upstream has it: %t, skiff has it: %t", path, upstream.failure == nil, skiff.failure == nil)
-		return
-	}
-	c.applies(t, m, path, "missing")
+	c.applies(t, m, path)
 }
 
 func (m manifest) namespace() string {
@@ -177,11 +167,17 @@ func (c *comparison) store(t *testing.T, m manifest, collection string) bool {
 	return true
 }
 
+// remove deletes a manifest's object, if there is one, and does what controllers would have to do.
 func (c *comparison) remove(t *testing.T, m manifest) {
 	path := m.path(m.namespace(), m.meta().GetName())
-	c.ask(t, request{method: http.MethodDelete, path: path + "?gracePeriodSeconds=0"})
-	c.ask(t, request{
-		method: http.MethodPatch, path: path, content: string(types.MergePatchType),
-		body: map[string]any{"metadata": map[string]any{"finalizers": nil}},
-	})
+	c.ask(t, request{method: http.MethodDelete, path: path, body: object{"gracePeriodSeconds": 0}})
+	finalizers := path
+	switch m.Plural {
+	case "namespaces":
+		c.ask(t, request{method: http.MethodPut, path: path + "/finalize", body: named(m.meta().GetName(), nil)})
+	case "customresourcedefinitions": // writes to the status may have made any other update invalid
+		finalizers += "/status"
+	}
+	c.ask(t, patchOf(finalizers, mediaMerge, object{"metadata": object{"finalizers": nil}}))
+	c.await(t, get(path), `"code":404`)
 }
