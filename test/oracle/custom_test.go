@@ -127,7 +127,7 @@ func (c *comparison) customResource(t *testing.T, r *customResource) {
 	c.await(t, get("/apis/"+r.group+"/v2"), "widgets")
 	var objects []*customObject
 	for i, versions := range [][]string{{"v1"}, {"v1"}, {"v2"}, customVersions} {
-		objects = append(objects, &customObject{sequence: c.sequence(t, r.versions), name: fmt.Sprint("o", i), versions: versions, used: map[string]bool{}})
+		objects = append(objects, &customObject{sequence: c.sequence(t, r.versions), name: fmt.Sprint("o", i), versions: versions})
 		r.exercise(objects[i], 16)
 	}
 	r.schemas = map[string]object{"v1": r.evolved(r.schemas["v1"]), "v2": r.evolved(r.schemas["v2"])}
@@ -158,9 +158,8 @@ func (c *comparison) awaitColumn(t *testing.T, r *customResource, column string)
 type customObject struct {
 	*sequence
 	name string
-	// versions has the versions that may be written in, and used those that have been.
+	// versions has the versions that may be written in.
 	versions []string
-	used     map[string]bool
 }
 
 // exercise sends random requests for one object, which it first creates if it is missing.
@@ -179,22 +178,21 @@ func (r *customResource) exercise(o *customObject, requests int) {
 			version = oneOf(r.generator, customVersions...)
 		}
 		ask := r.request(verb, version, o.name)
-		o.remarks = r.remarks(o, version, ask.body)
-		if o.same(verb, ask) && ask.writes() {
-			o.used[version] = true
-		}
+		o.remarks = wrongTypes(r.schemas[version], o.last, ask.body)
+		o.same(verb, ask)
 	}
 }
 
-// remarks names the cases in which upstream's managed fields are known to be wrong.
-func (r *customResource) remarks(o *customObject, version string, body object) (text string) {
-	if len(o.used) > 0 && (len(o.used) > 1 || !o.used[version]) && r.versions[version]["subresources"].(object)["status"] != nil {
-		text += ", with managers of another version"
+// wrongTypes returns a remark if an object does not fit the schema, because upstream then cannot
+// compute managed fields.
+func wrongTypes(schema, stored, sent object) string {
+	switch {
+	case !fits(schema, stored):
+		return ", with a stored value of the wrong type"
+	case !fits(schema, sent):
+		return ", with a sent value of the wrong type"
 	}
-	if !fits(r.schemas[version], body) || slices.ContainsFunc(o.versions, func(v string) bool { return !fits(r.schemas[v], o.last) }) {
-		text += ", with a value of the wrong type"
-	}
-	return text
+	return ""
 }
 
 func (r *customResource) request(verb, version, name string) request {

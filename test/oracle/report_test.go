@@ -2,6 +2,7 @@ package oracle
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/runtime"
@@ -17,7 +18,7 @@ func (c *comparison) check(t *testing.T, m manifest, verb string, r request) boo
 	c.count(verb, upstream)
 	differences := compare(upstream, skiff)
 	for _, d := range differences {
-		name := t.Name() + " " + verb + " " + d.what
+		name := t.Name() + " " + verb + " " + d.what + remarkOn(d, upstream)
 		if !c.isNews(name) {
 			continue
 		}
@@ -38,6 +39,14 @@ func (c *comparison) check(t *testing.T, m manifest, verb string, r request) boo
 		t.Errorf("%s\nmade of %s\n%s %s\n%s\nupstream: %s\nskiff:    %s", name, m.file, r.method, r.path, body, d.upstream, d.skiff)
 	}
 	return upstream.body != nil && len(differences) == 0
+}
+
+// remarkOn returns the fact about an object that an intended difference depends on, if there is one.
+func remarkOn(d difference, upstream answer) string {
+	if spec, _ := upstream.body["spec"].(object); spec["type"] == "ExternalName" && strings.Contains(d.what, "internalTrafficPolicy") {
+		return ", of type ExternalName"
+	}
+	return ""
 }
 
 // isNews reports whether a difference is neither intended nor reported already.

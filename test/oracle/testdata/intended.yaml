@@ -11,6 +11,8 @@ objects:
   reason: upstream creates a missing object of these kinds through its status, which it allows for no other kind
 - difference: 'TestObjects/apiservices\S+ .* FieldValueForbidden spec\.service'
   reason: a built-in API version cannot be handed to another server
+- difference: TestObjects/flowschemas\S+ create field \.metadata\.managedFields
+  reason: upstream records no manager at all if the status, which it ignores, has a condition without a type
 - difference: TestObjects/jobs\S+ .* field \.metadata\.managedFields\.\S+ Update <nil> /metadata/labels/.*
   reason: the labels that a job gets from its template have no manager, because they are copied after its selector is generated
 - difference: TestObjects/\w+reviews\S+ (create|table) field \.metadata\.managedFields.*
@@ -35,6 +37,8 @@ objects:
   reason: addresses and ports are allocated before the other fields are validated, so a different error may be reported if there are several
 - difference: 'TestObjects/services\.v1 \S+ refused for: ( |FieldValueInvalid spec\.ports\[\]\.nodePort)'
   reason: upstream's dry runs do not check whether node ports are in their range
+- difference: TestObjects/services\.v1 .+ field \.(spec\.|metadata\.managedFields\..* /spec/)internalTrafficPolicy( in v1)?, of type ExternalName
+  reason: the field has no effect for this type; upstream stores it by mistake and hides it from most responses, Skiff does not store it
 - difference: TestObjects/(validating|mutating)webhookconfigurations\S+ .* webhooks\[\]\.clientConfig\.service\.name(space)?
   reason: upstream reports the name if the namespace is missing
 - difference: TestObjects/replicationcontrollers\S+ (update|patch|apply) warnings
@@ -44,10 +48,12 @@ custom:
   reason: an empty token is left out, as in the lists of built-in kinds
 - difference: 'TestCustomResources apply scale not the error: failed to (create manager for existing fields|convert new object).*'
   reason: upstream fails to convert the scale of a custom resource when an apply changes it; Skiff does what it does for built-in kinds
-- difference: 'TestCustomResources .* (field \.metadata\.managedFields.*|FieldManagerConflict .*|message), with managers of another version.*'
-  reason: upstream lets a write take the status or spec that it cannot change from the managers of other versions, or reports conflicts with them
-- difference: 'TestCustomResources .* (field \.metadata\.managedFields.*|not the error: failed to .*), with a value of the wrong type'
-  reason: a wrong type in a field that a write does not change makes upstream fail an apply, and skip the managers of an update
+- difference: 'TestCustomResources apply( status)? not the error: failed to create typed live object, with a stored value of the wrong type'
+  reason: after a field's type has changed, upstream fails every apply to an object with the old type; Skiff fails those that it leaves to the library
+- difference: TestCustomResources ((update|patch)( status)?|label|json patch) field \.metadata\.managedFields.*, with a stored value of the wrong type
+  reason: for the same objects, upstream logs that this should not happen, and records no manager for the fields that an update changes
+- difference: TestCustomResources (create|(update|patch)( status)?) field \.metadata\.managedFields.*, with a sent value of the wrong type
+  reason: upstream also records no manager if the wrong type is in the status or spec that the write ignores
 quotas:
 - difference: TestQuotasAndLimitRanges usage field \.metadata\.managedFields\..* /status/used.*
   reason: a charge is part of the write that causes it, and not a request with a manager (docs/adr/0030-quotas-and-admission-policies.md)
