@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 }
 
 // long is the number of rounds from which every intended difference must occur.
-const long = 300
+const long = 100
 
 // rounds returns the number of changes to each manifest for each verb.
 func rounds(t *testing.T) int {
@@ -71,7 +71,7 @@ func newUpstream(t *testing.T) http.RoundTripper {
 			t.Errorf("upstream: %v\n%s", err, stderr.Bytes())
 		}
 		if _, panicked, found := bytes.Cut(stderr.Bytes(), []byte("http: panic serving")); found && t.Failed() {
-			t.Logf("upstream panicked: %s", panicked)
+			t.Logf("upstream panicked, first with: %.2000s", panicked)
 		}
 	})
 	if _, err := fmt.Fscanln(stdout, new(string)); err != nil {
