@@ -104,6 +104,22 @@ func TestApplyThatAdmissionUndoesIsNoWrite(t *testing.T) {
 	})
 }
 
+func TestUndoneApplyAddsNoTime(t *testing.T) {
+	srv, err := api.New(api.Config{
+		Store: storetest.NewMemory(t), Resources: testResources(),
+		Admission: admission.Chain{mutator(func(c *corev1.ConfigMap) { c.Data["k"] = "admitted" })},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	written(t, write(t, srv, http.MethodPost, configMapsPath, configuration(`{"other":"1"}`)))
+	// This changes nothing, so its entry has no time.
+	first := write(t, srv, http.MethodPatch, configMapsPath+"/a", configuration(`{"k":"admitted"}`))
+	if again := write(t, srv, http.MethodPatch, configMapsPath+"/a", configuration(`{"k":"1"}`)); again.Body.String() != first.Body.String() {
+		t.Errorf("got %s, want %s", again.Body, first.Body)
+	}
+}
+
 // keys returns a JSON object with n keys in descending order.
 func keys(prefix string, n int) string {
 	var b strings.Builder

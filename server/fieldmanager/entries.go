@@ -57,6 +57,16 @@ func (e Entries) Equal(other Entries) bool {
 		})
 }
 
+// HaveTimes reports whether all entries have a time. That of an applier that never changed anything has none.
+func (e Entries) HaveTimes() bool {
+	content, _ := e.content.([]any)
+	return !slices.ContainsFunc(e.typed, func(x metav1.ManagedFieldsEntry) bool { return x.Time == nil }) &&
+		!slices.ContainsFunc(content, func(x any) bool {
+			fields, _ := x.(map[string]any)
+			return fields["time"] == nil
+		})
+}
+
 // EqualExceptTimes is like Equal, but ignores the times and the order that follows from them.
 func (e Entries) EqualExceptTimes(other Entries) bool {
 	var b builder

@@ -40,7 +40,8 @@ func (s *Scale) Path() []string {
 // what a client changes; tools that apply every minute would write the object each time.
 func (s *Store) revertTimes(ctx context.Context, obj, old Object, value, before []byte) bool {
 	current, previous := fieldmanager.EntriesOf(obj), fieldmanager.EntriesOf(old)
-	if len(value) != len(before) || current.Equal(previous) || !current.EqualExceptTimes(previous) {
+	// All times have the same length, which rules out most writes at little cost.
+	if len(value) != len(before) && previous.HaveTimes() || current.Equal(previous) || !current.EqualExceptTimes(previous) {
 		return false
 	}
 	previous.SetIn(obj)
