@@ -46,6 +46,9 @@ func remarkOn(d difference, upstream answer) string {
 	if spec, _ := upstream.body["spec"].(object); spec["type"] == "ExternalName" && strings.Contains(d.what, "internalTrafficPolicy") {
 		return ", of type ExternalName"
 	}
+	if d.upstream == show(show("NOW")) && d.skiff == show(show(nil)) { // both have the entry, see managedFields
+		return ", without a time"
+	}
 	return ""
 }
 

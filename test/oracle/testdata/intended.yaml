@@ -13,6 +13,8 @@ objects:
   reason: a built-in API version cannot be handed to another server
 - difference: TestObjects/flowschemas\S+ create field \.metadata\.managedFields
   reason: upstream records no manager at all if the status, which it ignores, has a condition without a type
+- difference: TestObjects/\S+ apply( status)? field \.metadata\.managedFields\.\S+ Apply .*, without a time
+  reason: if an apply only gives its entry a time, upstream writes the object when that reorders the entries; Skiff never does
 - difference: TestObjects/jobs\S+ .* field \.metadata\.managedFields\.\S+ Update <nil> /metadata/labels/.*
   reason: the labels that a job gets from its template have no manager, because they are copied after its selector is generated
 - difference: TestObjects/\w+reviews\S+ (create|table) field \.metadata\.managedFields.*
