@@ -1,6 +1,7 @@
 package host
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"net"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 )
 
 // Network is a bridge in a separate namespace that hosts are attached to. It is isolated, or
@@ -77,7 +79,8 @@ func (n *Network) connect(p *place) error {
 	defer host.Close()
 	return n.place.inside(func() error {
 		if old, err := netlink.LinkByName(p.name); err == nil {
-			if err := netlink.LinkDel(old); err != nil {
+			// The kernel removes it as well, some time after the host's former namespace.
+			if err := netlink.LinkDel(old); err != nil && !errors.Is(err, unix.ENODEV) {
 				return fmt.Errorf("remove its former link: %w", err)
 			}
 		}
