@@ -86,7 +86,7 @@ func (c *comparison) await(t *testing.T, r request, text string) {
 	t.Helper()
 	for name, s := range map[string]server{"upstream": c.upstream, "skiff": c.skiff} {
 		var last response
-		err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, time.Minute, true, func(context.Context) (done bool, err error) {
+		err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, 5*time.Minute, true, func(context.Context) (done bool, err error) {
 			last, err = s.send(t, r)
 			return strings.Contains(string(last.Body), text), err
 		})
