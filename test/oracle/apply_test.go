@@ -36,7 +36,11 @@ func (c *comparison) applySequence(t *testing.T, m manifest, mu *mutator, path s
 		verb, r := nextWrite(t, m, mu, path)
 		dry := r
 		dry.path += "&dryRun=All"
-		if c.check(t, m, verb, dry) && len(compare(c.ask(t, r))) > 0 {
+		if !c.check(t, m, verb, dry) {
+			continue
+		}
+		if differences := compare(c.ask(t, r)); len(differences) > 0 {
+			t.Logf("%s differs from its dry run: %v", verb, differences)
 			c.cutShort++
 			return // the objects differ from here on, for example in allocated addresses
 		}

@@ -67,8 +67,22 @@ type answer struct {
 	panicked bool
 }
 
-// ask sends a request to both servers concurrently.
+// ask sends a request to both servers. Of several fields that a schema does not declare, a server
+// reports a random one, so such a refused request is repeated until both name the same.
 func (o *oracle) ask(t *testing.T, r request) (upstream, skiff answer) {
+	t.Helper()
+	const undeclared, tries = "field not declared in schema", 1000
+	for range tries {
+		upstream, skiff = o.askOnce(t, r)
+		if !strings.Contains(message(upstream), undeclared) || !strings.Contains(message(skiff), undeclared) || wording(upstream.failure) == wording(skiff.failure) {
+			break
+		}
+	}
+	return upstream, skiff
+}
+
+// askOnce sends a request to both servers concurrently.
+func (o *oracle) askOnce(t *testing.T, r request) (upstream, skiff answer) {
 	t.Helper()
 	var both sync.WaitGroup
 	var failed error

@@ -99,12 +99,12 @@ func message(a answer) string {
 
 // unsteady matches the parts of messages that differ between equal servers: the patched object, which
 // has a revision, and the fields that do not fit a schema, of which a random one is found first.
-var unsteady = regexp.MustCompile(`(patch: Invalid value: )"(?:[^"\\]|\\.)*"|(failed to (?:create typed|convert) \w+ object(?: \([^)]*\))?|failed to prune fields)(?s:.*)|^(?:errors:\s+)?\.(?s:.*)(: field not declared in schema)(?s:.*)`)
+var unsteady = regexp.MustCompile(`(patch: Invalid value: )"(?:[^"\\]|\\.)*"|(failed to (?:create typed|convert) \w+ object(?: \([^)]*\))?|failed to prune fields)(?s:.*)`)
 
 // wording returns the reason of an error, and the sorted words of its message, because errors are
 // often collected in random order.
 func wording(s *metav1.Status) string {
-	words := strings.FieldsFunc(unsteady.ReplaceAllString(s.Message, "$1$2$3"), func(r rune) bool { return strings.ContainsRune(" \n,[]", r) })
+	words := strings.FieldsFunc(unsteady.ReplaceAllString(s.Message, "$1$2"), func(r rune) bool { return strings.ContainsRune(" \n,[]", r) })
 	slices.Sort(words)
 	return string(s.Reason) + " " + strings.Join(words, " ")
 }
