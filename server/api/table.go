@@ -47,12 +47,25 @@ func (c *call) tableOptions() (tableOptions, error) {
 
 // row returns an object's table row.
 func (e *endpoint) row(o output, opts tableOptions, s stored) (metav1.TableRow, error) {
-	obj, err := e.object(s)
-	if err != nil {
-		return metav1.TableRow{}, err
+	row, err := e.cells(opts, &s)
+	if err == nil {
+		row.Object.Object, err = e.rowObject(o, opts, s)
 	}
-	s.obj = obj
-	row := metav1.TableRow{}
+	return row, err
+}
+
+// cells returns a row without its object. If it has to decode the whole object, it keeps that in s.
+func (e *endpoint) cells(opts tableOptions, s *stored) (row metav1.TableRow, err error) {
+	var obj registry.Object
+	if s.obj != nil || opts.include == metav1.IncludeObject || e.res.CellFields == nil {
+		obj, err = e.object(*s)
+		s.obj = obj
+	} else {
+		obj, err = e.store.DecodeCellFields(s.key, s.value, s.revision)
+	}
+	if err != nil {
+		return row, err
+	}
 	if e.res.Cells != nil {
 		row.Cells = e.res.Cells(obj)
 	} else {
@@ -61,8 +74,7 @@ func (e *endpoint) row(o output, opts tableOptions, s stored) (metav1.TableRow, 
 	if e.res.RowConditions != nil {
 		row.Conditions = e.res.RowConditions(obj)
 	}
-	row.Object.Object, err = e.rowObject(o, opts, s)
-	return row, err
+	return row, nil
 }
 
 func (e *endpoint) rowObject(o output, opts tableOptions, s stored) (runtime.Object, error) {
@@ -124,7 +136,7 @@ func (c *call) respondTable(code int, o output, list registry.List, items []stor
 // appendRow appends a row. It encodes the row's object directly, because a
 // RawExtension would encode and then copy it.
 func (e *endpoint) appendRow(dst []byte, o output, opts tableOptions, s stored) ([]byte, error) {
-	row, err := e.row(o, opts, s)
+	row, err := e.cells(opts, &s)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +154,11 @@ func (e *endpoint) appendRow(dst []byte, o output, opts tableOptions, s stored) 
 			return append(js, '}'), nil
 		}
 	}
-	if dst, err = appendJSON(dst, row.Object.Object, false); err != nil {
+	obj, err := e.rowObject(o, opts, s)
+	if err != nil {
+		return nil, err
+	}
+	if dst, err = appendJSON(dst, obj, false); err != nil {
 		return nil, err
 	}
 	return append(dst[:len(dst)-1], '}'), nil

@@ -151,6 +151,8 @@ type Store struct {
 	specFields []int
 	// wire maps the selectable fields that can be read without decoding the object.
 	wire map[string]wirePath
+	// cellFields selects the resource's CellFields. It is nil if there are none.
+	cellFields projection
 }
 
 var _ Objects = (*Store)(nil)
@@ -181,11 +183,17 @@ func (r *Registry) newStore(res *Resource) (*Store, error) {
 		s.codec = customCodec{res.Codec}
 	}
 	s.specFields = specFields(s.newHub())
-	if !s.Protobuf() || len(res.WireFields) == 0 {
+	if !s.Protobuf() {
 		return s, nil
 	}
 	var err error
-	if s.wire, err = wirePaths(s.newHub(), res.WireFields); err != nil {
+	if len(res.WireFields) > 0 {
+		s.wire, err = wirePaths(s.newHub(), res.WireFields)
+	}
+	if err == nil && len(res.CellFields) > 0 {
+		s.cellFields, err = newProjection(s.newHub(), res.CellFields)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("resource %s: %w", s.gr, err)
 	}
 	return s, nil

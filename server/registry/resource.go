@@ -65,6 +65,9 @@ type Resource struct {
 	Cells func(Object) []any
 	// RowConditions returns the conditions of an object's row. It may be nil.
 	RowConditions func(Object) []metav1.TableRowCondition
+	// CellFields are the paths of all fields that Cells and RowConditions read, such as
+	// "spec.containers.name". Only these are decoded for a Table. Nil means all fields.
+	CellFields []string
 	// Volatile reports whether a power failure may lose the write that replaces old by obj; see
 	// store.Op. old is nil on create.
 	Volatile func(obj, old Object) bool

@@ -56,6 +56,7 @@ func pods(d Deps) *registry.Resource {
 	r.Columns = podColumns()
 	r.Cells = registry.Cells(podCells)
 	r.RowConditions = podRowConditions
+	r.CellFields = podCellFields
 	r.Subresources = append(podUpdates(),
 		registry.Subresource{
 			Name: "binding", Kind: corev1.SchemeGroupVersion.WithKind("Binding"),

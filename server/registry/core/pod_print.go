@@ -29,6 +29,13 @@ func podColumns() []table.Column {
 	}
 }
 
+// podCellFields are what podCells and podRowConditions read.
+var podCellFields = []string{
+	"metadata.name", "metadata.creationTimestamp", "metadata.deletionTimestamp",
+	"spec.nodeName", "spec.readinessGates", "spec.containers.name", "spec.initContainers.name", "spec.initContainers.restartPolicy",
+	"status",
+}
+
 func podCells(p *corev1.Pod) []any {
 	s := summarize(p)
 	restarts := strconv.Itoa(s.restarts)
