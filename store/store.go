@@ -52,6 +52,19 @@ type ListOptions struct {
 	// Filter, if not nil, excludes the items for which it returns false. It is called before an
 	// item is copied, and must not keep key and value.
 	Filter func(key string, value []byte, revision int64) bool
+	// Field, if not nil, says that Filter excludes all items whose field has another value. The store
+	// may then find the others in an index.
+	Field *Field
+}
+
+// Field is a part of the items' values, and the value that a list asks for.
+type Field struct {
+	// Name identifies Read among the lists of a prefix.
+	Name string
+	// Read returns the field of an item, or false if the item cannot be read. It must not keep key and
+	// value, but its result may share their memory.
+	Read  func(key string, value []byte) (string, bool)
+	Value string
 }
 
 // ListResult is one part of a list, sorted by key.
@@ -59,7 +72,8 @@ type ListResult struct {
 	Items []Item
 	// Revision is the revision at which the whole list was read.
 	Revision int64
-	// More reports whether keys with the prefix follow the last item.
+	// More reports whether keys with the prefix follow the last item. With a Field, those with other
+	// values may not count.
 	More bool
 	// Remaining is the exact number of keys that follow the last item, 0 with a Filter.
 	Remaining int64

@@ -106,8 +106,9 @@ func pods() *registry.Resource {
 			p := o.(*corev1.Pod)
 			return fields.Set{"spec.nodeName": p.Spec.NodeName, "status.phase": string(p.Status.Phase)}
 		},
-		FieldNames: []string{"spec.nodeName", "status.phase"},
-		WireFields: []string{"spec.nodeName", "status.phase"},
+		FieldNames:   []string{"spec.nodeName", "status.phase"},
+		WireFields:   []string{"spec.nodeName", "status.phase"},
+		IndexedField: "spec.nodeName",
 		Columns: []metav1.TableColumnDefinition{
 			{Name: "Name", Type: "string", Format: "name"}, {Name: "Ready", Type: "string"}, {Name: "Status", Type: "string"}, {Name: "Age", Type: "string"},
 		},

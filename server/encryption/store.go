@@ -62,6 +62,15 @@ func (e *encryptedStore) list(ctx context.Context, r *ring, prefix string, opts 
 			return keep(key, plain, revision)
 		}
 	}
+	if f := opts.Field; f != nil {
+		opts.Field = &store.Field{Name: f.Name, Value: f.Value, Read: func(key string, value []byte) (string, bool) {
+			plain, err := r.plain(key, value)
+			if err != nil {
+				return "", false
+			}
+			return f.Read(key, plain)
+		}}
+	}
 	result, err := e.Store.List(ctx, prefix, opts)
 	if err == nil {
 		err = broken

@@ -204,7 +204,7 @@ func (s *Store) collect(ctx context.Context, prefix, from string, opts ListOptio
 		return s.collectThenFilter(ctx, prefix, from, opts, sel, read)
 	}
 	var broken error
-	ask := store.ListOptions{ReadOptions: read, From: from, Limit: int(opts.Limit)}
+	ask := store.ListOptions{ReadOptions: read, From: from, Limit: int(opts.Limit), Field: s.indexedField(sel)}
 	if ask.Limit > 0 {
 		ask.MaxBytes = chunkBytes
 	}

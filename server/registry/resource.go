@@ -58,6 +58,9 @@ type Resource struct {
 	// WireFields are the FieldNames that are paths of string fields in the storage version.
 	// Selecting by them does not decode the object.
 	WireFields []string
+	// IndexedField is the one of WireFields, if any, by which many clients each list a small part of
+	// the objects. Such lists use an index of the store.
+	IndexedField string
 	// Columns are the columns of the Table that kubectl prints. Nil means Name and Created At.
 	Columns []metav1.TableColumnDefinition
 	// Cells returns the cells of one object, one per column. It also computes relative times

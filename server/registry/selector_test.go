@@ -74,3 +74,43 @@ func selected(t *testing.T, s *registry.Store, selector fields.Selector) string 
 	}
 	return strings.Join(names, " ")
 }
+
+// TestIndexedField selects among enough pods for the store to use an index.
+func TestIndexedField(t *testing.T) {
+	s := newStore(t, storetest.NewMemory(t), &registry.Resource{
+		Plural: "pods", Singular: "pod", Kind: "Pod", Namespaced: true,
+		Versions:     []registry.Version{{Name: "v1", New: registry.New[corev1.Pod](), NewList: registry.New[corev1.PodList]()}},
+		FieldNames:   []string{"spec.nodeName", "spec.schedulerName"},
+		WireFields:   []string{"spec.nodeName", "spec.schedulerName"},
+		IndexedField: "spec.nodeName",
+	})
+	specs := make([]corev1.PodSpec, 1100)
+	for i := range specs {
+		specs[i].NodeName = "full"
+	}
+	specs[1], specs[2], specs[3] = corev1.PodSpec{}, corev1.PodSpec{NodeName: "n"}, corev1.PodSpec{NodeName: "n", SchedulerName: "s"}
+	for i, spec := range specs {
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "p" + strconv.Itoa(i)}, Spec: spec}
+		if _, err := s.Create(t.Context(), pod, registry.Hooks{}, false); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for selector, want := range map[string]string{
+		"spec.nodeName=n":                      "a/p2 a/p3",
+		"spec.nodeName=":                       "a/p1",
+		"spec.nodeName=none":                   "",
+		"spec.nodeName!=full":                  "a/p1 a/p2 a/p3",
+		"spec.schedulerName=s":                 "a/p3",
+		"spec.nodeName=n,spec.schedulerName=s": "a/p3",
+		"spec.nodeName=n,metadata.namespace=a": "a/p2 a/p3",
+		"spec.nodeName=n,spec.nodeName=full":   "",
+	} {
+		if got := selected(t, s, fields.ParseSelectorOrDie(selector)); got != want {
+			t.Errorf("%q selects %q, want %q", selector, got, want)
+		}
+	}
+	list, err := s.List(t.Context(), registry.ListOptions{Selector: registry.Selector{Fields: fields.OneTermEqualSelector("spec.nodeName", "n")}, Limit: 2})
+	if err != nil || list.Continue != "" {
+		t.Errorf("got the token %q and %v, want none: a scan would have stopped at the limit, but an index knows that no pod follows", list.Continue, err)
+	}
+}

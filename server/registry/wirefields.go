@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/selection"
+
+	"skiff/store"
 )
 
 // wirePath is the path of protobuf field numbers to a string field of an encoded object.
@@ -106,4 +108,16 @@ func (t term) holds(s *Store, key string, value []byte) bool {
 		got, _ = s.Name(key)
 	}
 	return (got == t.value) != t.not
+}
+
+// indexedField returns the value that the selector requires of Resource.IndexedField, nil if it
+// allows several.
+func (s *Store) indexedField(m match) *store.Field {
+	for _, t := range m.terms {
+		if t.field == s.res.IndexedField && t.path != nil && !t.not {
+			read := func(_ string, value []byte) (string, bool) { return t.path.read(value), true }
+			return &store.Field{Name: t.field, Read: read, Value: t.value}
+		}
+	}
+	return nil
 }

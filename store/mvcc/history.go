@@ -118,8 +118,10 @@ type history struct {
 	floor int64
 	// revision is the revision of the last change that is visible to readers.
 	revision int64
-	dirty    []*eventLog
-	closed   bool
+	// resets counts how often the state was replaced. Revisions may repeat after that.
+	resets int
+	dirty  []*eventLog
+	closed bool
 }
 
 func newHistory(revision int64, limits Limits) *history {
@@ -240,6 +242,13 @@ func (h *history) reset(revision int64) {
 	h.resources = map[string]*eventLog{}
 	h.reserve, h.dirty = eventLog{}, nil
 	h.base, h.floor, h.revision = revision, revision, revision
+	h.resets++
+}
+
+func (h *history) resetCount() int {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.resets
 }
 
 // advance moves the revision without an event, and drops the earlier history.
@@ -269,6 +278,18 @@ func (h *history) log(prefix string) *eventLog {
 	return h.logOf(prefix)
 }
 
+// existingLog is like log for readers: it returns an empty log instead of creating one.
+func (h *history) existingLog(prefix string) *eventLog {
+	name, whole := resourceOf(prefix)
+	if !whole {
+		return h.all
+	}
+	if l := h.resources[name]; l != nil {
+		return l
+	}
+	return &eventLog{}
+}
+
 // logOf returns the log of a key's resource, and creates it if necessary.
 func (h *history) logOf(key string) *eventLog {
 	name, _ := resourceOf(key)
@@ -288,13 +309,7 @@ func (h *history) undo(prefix string, rev int64) ([]*store.Event, error) {
 	if rev > h.revision {
 		return nil, store.ErrFutureRevision
 	}
-	name, whole := resourceOf(prefix)
-	l := h.all
-	if whole {
-		if l = h.resources[name]; l == nil {
-			l = &eventLog{}
-		}
-	}
+	l := h.existingLog(prefix)
 	if rev < h.base || rev < l.lost {
 		return nil, store.ErrCompacted
 	}
@@ -308,6 +323,23 @@ func (h *history) undo(prefix string, rev int64) ([]*store.Event, error) {
 	}
 	sort.Slice(out, func(i, j int) bool { return out[i].Key < out[j].Key })
 	return out, nil
+}
+
+// between returns the changes of keys with the prefix in (after, until]. It returns false if some are
+// no longer kept, or if resetCount is no longer resets.
+func (h *history) between(prefix string, after, until int64, resets int) (events []*store.Event, ok bool) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	l := h.existingLog(prefix)
+	if resets != h.resets || after < h.floor || after < l.lost {
+		return nil, false
+	}
+	for _, e := range l.after(after) {
+		if e.Revision <= until && strings.HasPrefix(e.Key, prefix) {
+			events = append(events, e)
+		}
+	}
+	return events, true
 }
 
 // wait blocks until the revision is reached.

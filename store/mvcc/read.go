@@ -40,7 +40,7 @@ func before(e *store.Event) (store.Item, bool) {
 
 // List returns the items with the prefix from local state; see store.Store.
 func (s *State) List(prefix string, opts store.ListOptions) (store.ListResult, error) {
-	v, at, err := s.View()
+	v, at, err := s.viewFor(prefix, opts.Field)
 	if err != nil {
 		return store.ListResult{}, err
 	}

@@ -12,6 +12,7 @@ import (
 // State is the state of one replica.
 type State struct {
 	history *history
+	indexes indexes
 
 	// mu makes changes of the backend and the revision atomic for readers. It is never held during
 	// I/O.
@@ -104,8 +105,12 @@ func (s *State) Reset(backend Backend, revision int64) {
 	s.history.reset(revision)
 }
 
-// Compact drops the history up to and including revision.
-func (s *State) Compact(revision int64) { s.history.compact(revision) }
+// Compact drops the history up to and including revision, and the indexes that no list has used
+// since the last call.
+func (s *State) Compact(revision int64) {
+	s.history.compact(revision)
+	s.indexes.dropUnused()
+}
 
 // Close ends all watchers with ErrClosed.
 func (s *State) Close() { s.history.close() }

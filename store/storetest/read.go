@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -141,6 +142,56 @@ func testListKept(t *testing.T, s store.Store) {
 	res = list(t, s, "pods/", store.ListOptions{Filter: even, From: "pods/a/003", ReadOptions: store.ReadOptions{Revision: at}})
 	wantEqual(t, "keys before the changes", keys(res.Items), []string{"pods/a/004", "pods/a/006", "pods/a/008"})
 	wantEqual(t, "more", res.More, false)
+}
+
+// testListField compares lists that may use an index with those that scan, while the items change.
+func testListField(t *testing.T, s store.Store) {
+	const items, batch = 1200, 100 // enough for an index
+	rnd := rand.New(rand.NewPCG(1, 2))
+	key := func(i int) string { return fmt.Sprintf("pods/%d/%04d", i/1100, i) }
+	node := func() string { return fmt.Sprint("node-", rnd.IntN(5)) }
+	for first := 0; first < items; first += batch {
+		var ops []store.Op
+		for i := range batch {
+			ops = append(ops, put(key(first+i), node(), 0))
+		}
+		txn(t, s, ops...)
+	}
+	revisions := []int64{0}
+	for round := range 20 {
+		revisions = append(revisions, s.Revision())
+		var ops []store.Op
+		for _, i := range rnd.Perm(items + 100)[:30] {
+			if rnd.IntN(4) == 0 {
+				ops = append(ops, del(key(i), store.AnyRevision))
+			} else {
+				ops = append(ops, put(key(i), node(), store.AnyRevision))
+			}
+		}
+		txn(t, s, ops...)
+		prefix, want := []string{"pods/", "pods/0/", "pods/1/"}[round%3], node()
+		for _, revision := range []int64{0, revisions[rnd.IntN(len(revisions))]} {
+			opts := store.ListOptions{Filter: func(_ string, value []byte, _ int64) bool { return string(value) == want }}
+			opts.Revision = revision
+			scanned := list(t, s, prefix, opts).Items
+			opts.Field = &store.Field{Name: "node", Value: want, Read: func(_ string, value []byte) (string, bool) { return string(value), true }}
+			wantEqual(t, "items", showItems(list(t, s, prefix, opts).Items), showItems(scanned))
+			wantEqual(t, "chunks", showItems(inChunks(t, s, prefix, opts)), showItems(scanned))
+		}
+	}
+}
+
+// inChunks returns all items of a list, which it reads a few at a time.
+func inChunks(t *testing.T, s store.Store, prefix string, opts store.ListOptions) (items []store.Item) {
+	t.Helper()
+	opts.Limit = 70
+	for {
+		res := list(t, s, prefix, opts)
+		if items = append(items, res.Items...); !res.More {
+			return items
+		}
+		opts.From = items[len(items)-1].Key + "\x00"
+	}
 }
 
 func testListAtRevision(t *testing.T, s store.Store) {

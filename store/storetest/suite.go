@@ -33,6 +33,7 @@ func Run(t *testing.T, open func(t *testing.T) store.Store) {
 		{"List/Prefix", testListPrefix},
 		{"List/Chunks", testListChunks},
 		{"List/Kept", testListKept},
+		{"List/Field", testListField},
 		{"List/Bytes", testListBytes},
 		{"List/AtRevision", testListAtRevision},
 		{"List/ValuesStay", testValuesStay},

@@ -52,6 +52,7 @@ func pods(d Deps) *registry.Resource {
 	r.WireFields = []string{
 		"spec.nodeName", "spec.restartPolicy", "spec.schedulerName", "spec.serviceAccountName", "status.phase", "status.nominatedNodeName",
 	}
+	r.IndexedField = "spec.nodeName"
 	r.Fields = podFields
 	r.Columns = podColumns()
 	r.Cells = registry.Cells(podCells)
