@@ -61,6 +61,11 @@ func MetadataBytes(value []byte) ([]byte, error) {
 // consumeField is like protowire.ConsumeField, but returns the content of length-delimited
 // fields. body is nil for other types.
 func consumeField(b []byte) (number protowire.Number, body []byte, n int) {
+	// Selectors skip many short strings, whose tag and length have one byte each.
+	if len(b) >= 2 && b[0]&0x87 == byte(protowire.BytesType) && b[0] >= 8 && b[1] < 0x80 && int(b[1])+2 <= len(b) {
+		n = int(b[1]) + 2
+		return protowire.Number(b[0] >> 3), b[2:n], n
+	}
 	number, typ, tag := protowire.ConsumeTag(b)
 	if tag < 0 {
 		return 0, nil, tag

@@ -1,10 +1,12 @@
 package registry
 
 import (
+	"bytes"
 	"reflect"
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -140,6 +142,25 @@ func TestSelectorOnStoredLabels(t *testing.T) {
 		}
 		if set := l.(wireLabels).set(); sel.Matches(set) != tt.want || len(set) != len(tt.labels) {
 			t.Errorf("%v as a map: %v", tt.labels, set)
+		}
+	}
+}
+
+// TestConsumeField compares consumeField with protowire, for all first two bytes of a field.
+func TestConsumeField(t *testing.T) {
+	for _, size := range []int{2, 3, 129, 300} {
+		b := make([]byte, size)
+		for head := range 1 << 16 {
+			b[0], b[1] = byte(head>>8), byte(head)
+			number, body, n := consumeField(b)
+			wantNumber, typ, wantN := protowire.ConsumeField(b)
+			var wantBody []byte
+			if _, _, tag := protowire.ConsumeTag(b); wantN > 0 && typ == protowire.BytesType {
+				wantBody, _ = protowire.ConsumeBytes(b[tag:])
+			}
+			if number != wantNumber || n != wantN || !bytes.Equal(body, wantBody) || (body == nil) != (wantBody == nil) {
+				t.Fatalf("%x of %d bytes: got %d, %x, %d, want %d, %x, %d", b[:2], size, number, body, n, wantNumber, wantBody, wantN)
+			}
 		}
 	}
 }
