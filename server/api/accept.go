@@ -32,9 +32,10 @@ const connSize = 32 << 10
 // memory.
 type acceptor struct {
 	net.Listener
-	srv  *http.Server
-	conf *tls.Config
-	log  *slog.Logger
+	srv    *http.Server
+	server *Server
+	conf   *tls.Config
+	log    *slog.Logger
 	// clients tracks the connections of clients that presented a certificate.
 	clients *clientConns
 	// limiter bounds the number of connections without a certificate signed by authorities, the
@@ -63,7 +64,7 @@ type acceptResult struct {
 
 func newAcceptor(l net.Listener, srv *http.Server, conf *tls.Config, s *Server) *acceptor {
 	a := &acceptor{
-		Listener: l, srv: srv, conf: conf, log: s.cfg.Logger, clients: &s.clients, protocols: s.cfg.Protocols,
+		Listener: l, srv: srv, server: s, conf: conf, log: s.cfg.Logger, clients: &s.clients, protocols: s.cfg.Protocols,
 		limiter: &connlimit.Limiter{Limit: maxClientConns(s.cfg.MaxMemory, openFilesLimit())}, authorities: s.cfg.ClientCAs,
 		results: make(chan acceptResult), closing: make(chan struct{}),
 		open: map[*tls.Conn]struct{}{},
@@ -191,7 +192,7 @@ func (a *acceptor) serve(conn *tls.Conn) {
 			_ = conn.Close() // its state is unknown
 		}
 	}()
-	a.srv.TLSNextProto["h2"](a.srv, conn, &withTLS{a.srv.Handler, conn})
+	a.srv.TLSNextProto["h2"](a.srv, conn, &withTLS{a.server, conn})
 }
 
 // trackConn registers an open connection. It reports false if the listener is closed.
@@ -228,10 +229,11 @@ func (a *acceptor) drain(ctx context.Context) {
 	a.serving.Wait()
 }
 
-// withTLS sets the request's TLS state, regardless of the scheme that the request claims.
+// withTLS is the handler of one HTTP/2 connection. It sets the request's TLS state, regardless of the
+// scheme that the request claims.
 type withTLS struct {
-	handler http.Handler
-	conn    *tls.Conn
+	server *Server
+	conn   *tls.Conn
 }
 
 // ServeHTTP implements http.Handler.
@@ -239,7 +241,10 @@ func (h *withTLS) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.TLS == nil {
 		r.TLS = stateOf(h.conn)
 	}
-	h.handler.ServeHTTP(w, r)
+	if stream := h.server.serve(w, r); stream != nil {
+		stream.conn, _ = h.conn.NetConn().(*connection)
+		stream.run(r)
+	}
 }
 
 // stateOf is a separate function to keep its large frame off the stack of ServeHTTP.

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -143,6 +144,7 @@ func BenchmarkList(b *testing.B) {
 		{"metadata", "", "application/vnd.kubernetes.protobuf;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io"},
 		{"label", "?labelSelector=app%3Dapp-7", "application/vnd.kubernetes.protobuf"},
 		{"field", "?fieldSelector=spec.nodeName%3Dnode-7", "application/vnd.kubernetes.protobuf"},
+		{"field-without-index", "?fieldSelector=status.phase%3DFailed", "application/vnd.kubernetes.protobuf"},
 	} {
 		b.Run(l.name, func(b *testing.B) {
 			_, encoding, _ := strings.Cut(l.name, "+")
@@ -216,6 +218,43 @@ func BenchmarkWatch(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/watchers, "ns/event")
 	cancel()
 	wg.Wait()
+}
+
+// BenchmarkWatchOverHTTP2 creates objects with 1,000 watchers on 20 connections. The processor time
+// includes that of the clients.
+func BenchmarkWatchOverHTTP2(b *testing.B) {
+	const connections, streams = 20, 50
+	server, client := certificate(b)
+	s := serveWith(b, server, nil)
+	var wg, round sync.WaitGroup
+	defer wg.Wait()
+	defer s.end(b)
+	for range connections {
+		c := &http.Client{Transport: &http.Transport{TLSClientConfig: client.Clone(), ForceAttemptHTTP2: true}}
+		for range streams {
+			resp, err := c.Get("https://" + s.addr + "/api/v1/configmaps?watch=true")
+			if err != nil {
+				b.Fatal(err)
+			}
+			wg.Go(func() {
+				defer resp.Body.Close()
+				for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
+					round.Done()
+				}
+			})
+		}
+	}
+	c := kubernetes.NewForConfigOrDie(s.local).CoreV1().ConfigMaps("default")
+	b.ReportAllocs()
+	before := processorTime(b)
+	for i := 0; b.Loop(); i++ {
+		round.Add(connections * streams)
+		if _, err := c.Create(b.Context(), configMap(fmt.Sprint("cm-", i), "key", strings.Repeat("x", 200)), metav1.CreateOptions{}); err != nil {
+			b.Fatal(err)
+		}
+		round.Wait()
+	}
+	b.ReportMetric(float64(processorTime(b)-before)/float64(b.N)/(connections*streams), "cpu-ns/event")
 }
 
 func heap() uint64 {

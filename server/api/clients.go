@@ -5,7 +5,9 @@ import (
 	"crypto/x509"
 	"net"
 	"net/netip"
+	"runtime"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"skiff/internal/connlimit"
@@ -49,6 +51,29 @@ type connection struct {
 	// limiter counts the connection until the client presents a certificate of the cluster.
 	limiter *connlimit.Limiter
 	from    netip.Addr
+
+	// lastEvent is the revision of the last event that a watch has sent.
+	lastEvent atomic.Int64
+	// repeated is set if several watches have sent that event, until the next write.
+	repeated atomic.Bool
+}
+
+// noteEvent is called by a watch before it sends the event of a revision.
+func (c *connection) noteEvent(revision int64) {
+	if c.lastEvent.Swap(revision) == revision {
+		c.repeated.Store(true)
+	}
+}
+
+// Write implements net.Conn. HTTP/2 writes as soon as one stream flushes, and combines only the frames
+// that arrive during a write. A write rarely blocks, so an event would cost each watch a TLS record and
+// a system call, and its client too. Therefore, once an event has gone to two watches of the connection,
+// Write lets the others queue their frames.
+func (c *connection) Write(p []byte) (int, error) {
+	if c.repeated.Swap(false) {
+		runtime.Gosched()
+	}
+	return c.Conn.Write(p)
 }
 
 // recordCertificates stores the certificate that the client presented.

@@ -34,7 +34,7 @@ func serve(t *testing.T, conf *tls.Config) *serving {
 	return serveWith(t, conf, withTaker)
 }
 
-func serveWith(t *testing.T, conf *tls.Config, change func(*api.Config)) *serving {
+func serveWith(t testing.TB, conf *tls.Config, change func(*api.Config)) *serving {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -48,7 +48,7 @@ func serveWith(t *testing.T, conf *tls.Config, change func(*api.Config)) *servin
 }
 
 // end stops the server and waits until it has ended.
-func (s *serving) end(t *testing.T) {
+func (s *serving) end(t testing.TB) {
 	t.Helper()
 	s.stop()
 	select {
@@ -62,7 +62,7 @@ func (s *serving) end(t *testing.T) {
 }
 
 // certificate returns TLS configurations for a server and for a client that trusts it.
-func certificate(t *testing.T) (*tls.Config, *tls.Config) {
+func certificate(t testing.TB) (*tls.Config, *tls.Config) {
 	t.Helper()
 	donor := httptest.NewUnstartedServer(nil)
 	donor.StartTLS()

@@ -144,6 +144,8 @@ type stream struct {
 	headed bool // the column definitions of a Table have been sent
 	// remote is set for clients outside this process.
 	remote bool
+	// conn is the connection if other streams share it, else nil.
+	conn *connection
 	// stall aborts writes that take too long. Nil if no write is active.
 	stall *stallTimer
 
@@ -315,6 +317,9 @@ func (s *stream) writeEvent(e *registry.WatchEvent) error {
 			return err
 		}
 		defer release()
+		if s.conn != nil {
+			s.conn.noteEvent(e.View.Revision)
+		}
 	}
 	frame, err := s.frame(e)
 	if err != nil {
