@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	rbacv1 "k8s.io/api/rbac/v1"
-	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 )
@@ -27,7 +26,7 @@ func aggregate(roles []rbacv1.ClusterRole) {
 				continue
 			}
 			rules := gather(r, byName)
-			if !equality.Semantic.DeepEqual(rules, r.Rules) {
+			if !slices.EqualFunc(rules, r.Rules, sameRule) {
 				r.Rules, changed = rules, true
 			}
 		}
@@ -46,11 +45,17 @@ func gather(into *rbacv1.ClusterRole, roles []*rbacv1.ClusterRole) []rbacv1.Poli
 				continue
 			}
 			for _, rule := range r.Rules {
-				if !slices.ContainsFunc(rules, func(have rbacv1.PolicyRule) bool { return equality.Semantic.DeepEqual(have, rule) }) {
+				if !slices.ContainsFunc(rules, func(have rbacv1.PolicyRule) bool { return sameRule(have, rule) }) {
 					rules = append(rules, rule)
 				}
 			}
 		}
 	}
 	return rules
+}
+
+// sameRule compares without reflection, because each start compares thousands of pairs.
+func sameRule(a, b rbacv1.PolicyRule) bool {
+	return slices.Equal(a.Verbs, b.Verbs) && slices.Equal(a.APIGroups, b.APIGroups) && slices.Equal(a.Resources, b.Resources) &&
+		slices.Equal(a.ResourceNames, b.ResourceNames) && slices.Equal(a.NonResourceURLs, b.NonResourceURLs)
 }
