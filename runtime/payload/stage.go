@@ -11,12 +11,11 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 )
 
-// maxParallel limits the executables that are extracted in parallel. Each needs 8 MB for the
-// decompression window.
+// maxParallel limits the executables that are extracted in parallel. Each needs about 10 MB,
+// see decompress.
 const maxParallel = 2
 
 // Stage ensures that the named executables exist in a subdirectory of binDir for this build, and
@@ -119,14 +118,8 @@ func (s *source) copyTo(w io.Writer, e Entry) (string, error) {
 		return "", err
 	}
 	defer src.Close()
-	// Use small buffers: this runs only once, and some boxes have little memory.
-	dec, err := zstd.NewReader(src, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true))
-	if err != nil {
-		return "", err
-	}
-	defer dec.Close()
 	h := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(w, h), dec); err != nil {
+	if err := decompress(io.MultiWriter(w, h), src, e.Size); err != nil {
 		return "", err
 	}
 	return hex.EncodeToString(h.Sum(nil)), nil
