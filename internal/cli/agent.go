@@ -15,6 +15,7 @@ import (
 	"skiff/agent"
 	"skiff/agent/node"
 	"skiff/internal/datadir"
+	"skiff/internal/memory"
 	"skiff/internal/pki"
 	"skiff/internal/runstate"
 	"skiff/server/join"
@@ -45,6 +46,7 @@ func runAgent(c *cli.Context) error {
 		return err
 	}
 	setUmask()
+	memory.StartGCPacer()
 	show, err := newReporter(c, cfg.DataDir, datadir.Agent)
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/internal/datadir"
+	"skiff/internal/memory"
 	"skiff/proxy/overlay"
 	"skiff/server"
 	"skiff/server/authz"
@@ -49,6 +50,7 @@ func runServer(c *cli.Context) error {
 		return err
 	}
 	setUmask()
+	memory.StartGCPacer()
 	show, err := newReporter(c, cfg.DataDir, datadir.Server)
 	if err != nil {
 		return err

@@ -16,14 +16,19 @@ const (
 	maxPercent = 100
 	// minPercent limits the cost of collections if the heap is large.
 	minPercent = 20
+	// startRoom limits the room for growth during a process's first startAllocations bytes, which is
+	// about what a server allocates to start. What survives the start stays for good, and Go cannot
+	// move it: the more garbage lies between these objects, the more pages they keep in use.
+	startRoom        = 4 << 20
+	startAllocations = 48 << 20
 )
 
-// startGCPacer adapts GOGC so that the heap has room for the allocations of the next seconds. Go's
+// StartGCPacer adapts GOGC so that the heap has room for the allocations of the next seconds. Go's
 // default leaves room for as much memory as is in use: after a burst, such as adding a thousand
 // nodes or services, an idle process would keep twice the memory that it needs. A process that
 // allocates fast gets Go's default. No timer runs while the process is idle. If the user has set
-// GOGC, it is not changed.
-func startGCPacer() {
+// GOGC, it is not changed. Call it once, before a server or an agent starts.
+func StartGCPacer() {
 	if os.Getenv("GOGC") == "" {
 		p := &gcPacer{percent: maxPercent, set: func(percent int) { debug.SetGCPercent(percent) }, read: readHeap, release: debug.FreeOSMemory}
 		p.mu.Lock()
@@ -78,6 +83,9 @@ func (g *gcPacer) adjust() int {
 	defer g.mu.Unlock()
 	now, seen := time.Now(), g.read()
 	percent := percentFor(seen.allocated-g.seen.allocated, now.Sub(g.at), seen.base)
+	if seen.allocated < startAllocations {
+		percent = min(percent, percentOf(startRoom, seen.base))
+	}
 	g.at, g.seen = now, seen
 	if percent != g.percent {
 		g.percent = percent
@@ -92,10 +100,17 @@ func (g *gcPacer) adjust() int {
 // percentFor returns the GOGC that leaves room for the allocations of an interval, if allocated
 // bytes were allocated during in.
 func percentFor(allocated uint64, in time.Duration, base uint64) int {
-	if in <= 0 || base == 0 {
+	if in <= 0 {
 		return maxPercent
 	}
-	room := float64(allocated) * float64(interval) / float64(in)
+	return percentOf(float64(allocated)*float64(interval)/float64(in), base)
+}
+
+// percentOf returns the GOGC that comes closest to leaving room bytes.
+func percentOf(room float64, base uint64) int {
+	if base == 0 {
+		return maxPercent
+	}
 	return int(min(maxPercent, max(minPercent, 100*room/float64(base))))
 }
 

@@ -58,6 +58,31 @@ func TestCalm(t *testing.T) {
 	})
 }
 
+// TestStartLimit checks that the room is only limited during the start.
+func TestStartLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var now heap
+		p := &gcPacer{percent: maxPercent, at: time.Now(), set: func(int) {}, read: func() heap { return now }}
+		p.again = time.AfterFunc(time.Hour, func() {})
+		defer p.again.Stop()
+		for _, step := range []struct {
+			name string
+			heap heap
+			want int
+		}{
+			{"a small heap", heap{startAllocations / 4, 2 * startRoom}, 50},
+			{"a large heap", heap{startAllocations / 2, 6 * startRoom}, minPercent},
+			{"under load after the start", heap{startAllocations, 2 * startRoom}, maxPercent},
+		} {
+			time.Sleep(time.Second)
+			now = step.heap
+			if got := p.adjust(); got != step.want {
+				t.Errorf("%s: got %d, want %d", step.name, got, step.want)
+			}
+		}
+	})
+}
+
 // TestCollected checks that every collection is noticed.
 func TestCollected(t *testing.T) {
 	looked := make(chan struct{}, 100)

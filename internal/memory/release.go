@@ -1,6 +1,6 @@
 // Package memory keeps a process's memory close to what it needs. Servers and agents call
-// ReleaseAfterStart when they are ready. It returns memory to the kernel that only the start
-// needed, and later the memory of bursts of work.
+// StartGCPacer first, and ReleaseAfterStart when they are ready. This returns memory to the kernel
+// that only the start needed, and later the memory of bursts of work.
 package memory
 
 import (

@@ -10,12 +10,8 @@ import (
 const startupTime = 10 * time.Second
 
 // ReleaseAfterStart must be called when a process is ready. It calls Release once, after the
-// startup work, because memory that is released earlier would be needed again. It also releases the
-// memory of later bursts of work.
-func ReleaseAfterStart() {
-	releaseLater(Release)
-	startGCPacer()
-}
+// startup work, because memory that is released earlier would be needed again.
+func ReleaseAfterStart() { releaseLater(Release) }
 
 func releaseLater(release func() error) {
 	time.AfterFunc(startupTime, func() {
