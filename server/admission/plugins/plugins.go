@@ -28,8 +28,10 @@ import (
 	"skiff/server/admission/eventratelimit"
 	"skiff/server/admission/lifecycle"
 	"skiff/server/admission/limitranger"
+	"skiff/server/admission/nodedeclaredfeatures"
 	"skiff/server/admission/noderestriction"
 	"skiff/server/admission/nodetaint"
+	"skiff/server/admission/podresize"
 	"skiff/server/admission/podsecurity"
 	"skiff/server/admission/policy"
 	"skiff/server/admission/priority"
@@ -104,6 +106,10 @@ var table = []row{
 	{name: "DenyServiceExternalIPs", mode: alwaysOn, new: func(b *builder) admission.Plugin {
 		return &denyserviceexternalips.Plugin{Allowed: b.ExternalIPs, Services: b.Informers.Services().Lister()}
 	}},
+	{name: "NodeDeclaredFeatureValidator", new: func(b *builder) admission.Plugin {
+		return nodedeclaredfeatures.Plugin{GetNode: b.Informers.Nodes().Lister().Get}
+	}},
+	{name: "PodResizeValidator", new: func(b *builder) admission.Plugin { return podresize.Plugin{GetNode: b.Informers.Nodes().Lister().Get} }},
 	{name: "StorageObjectInUseProtection", new: func(*builder) admission.Plugin { return storageobjectinuseprotection.Plugin{} }},
 	{name: "UnsupportedFeatureWarning", new: func(b *builder) admission.Plugin {
 		return unsupportedfeaturewarning.New(unsupportedfeaturewarning.Deps{
