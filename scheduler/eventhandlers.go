@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/client-go/tools/cache"
+	resourcehelper "k8s.io/component-helpers/resource"
 
 	"skiff/internal/informers"
 	"skiff/scheduler/framework"
@@ -137,8 +140,24 @@ func podAction(old, pod *corev1.Pod) (action framework.ActionType) {
 }
 
 func requestsChanged(old, pod *corev1.Pod) bool {
-	return old.Generation != pod.Generation || !equality.Semantic.DeepEqual(old.Status.ContainerStatuses, pod.Status.ContainerStatuses) &&
+	return old.Generation != pod.Generation || resizeProgressed(old, pod) &&
 		!equality.Semantic.DeepEqual(framework.NewPodInfo(old).Requests, framework.NewPodInfo(pod).Requests)
+}
+
+// resizeProgressed reports whether the pod's status tells something new about its requests.
+func resizeProgressed(old, pod *corev1.Pod) bool {
+	same := func(a, b corev1.ResourceList) bool { return maps.EqualFunc(a, b, resource.Quantity.Equal) }
+	sameActual := func(a, b *corev1.ResourceRequirements) bool {
+		return a == b || a != nil && b != nil && same(a.Requests, b.Requests)
+	}
+	sameContainer := func(a, b corev1.ContainerStatus) bool {
+		return same(a.AllocatedResources, b.AllocatedResources) && sameActual(a.Resources, b.Resources)
+	}
+	a, b := &old.Status, &pod.Status
+	return !same(a.AllocatedResources, b.AllocatedResources) || !sameActual(a.Resources, b.Resources) ||
+		!slices.EqualFunc(a.ContainerStatuses, b.ContainerStatuses, sameContainer) ||
+		!slices.EqualFunc(a.InitContainerStatuses, b.InitContainerStatuses, sameContainer) ||
+		resourcehelper.IsPodResizeInfeasible(old) != resourcehelper.IsPodResizeInfeasible(pod)
 }
 
 func (s *Scheduler) podGone(pod *corev1.Pod) {

@@ -42,16 +42,18 @@ type QueuedPodInfo struct {
 
 // NewPodInfo returns the PodInfo of pod.
 func NewPodInfo(pod *corev1.Pod) *PodInfo {
-	nonZero := resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{
-		UseStatusResources: true,
-		NonMissingContainerRequests: corev1.ResourceList{
-			corev1.ResourceCPU:    milliQuantity(defaultMilliCPU),
-			corev1.ResourceMemory: quantity(defaultMemory),
-		},
-	})
+	// During a resize, a pod counts with the larger of what it asks for and what it has. Only its own status tells that
+	// for pod-level resources.
+	options := resourcehelper.PodResourcesOptions{UseStatusResources: true, InPlacePodLevelResourcesVerticalScalingEnabled: pod.Spec.Resources != nil}
+	requests := resourcehelper.PodRequests(pod, options)
+	options.NonMissingContainerRequests = corev1.ResourceList{
+		corev1.ResourceCPU:    milliQuantity(defaultMilliCPU),
+		corev1.ResourceMemory: quantity(defaultMemory),
+	}
+	nonZero := resourcehelper.PodRequests(pod, options)
 	return &PodInfo{
 		Pod:      pod,
-		Requests: NewResource(resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{UseStatusResources: true})),
+		Requests: NewResource(requests),
 		NonZero:  NewResource(nonZero),
 		Ports:    hostPorts(pod),
 		Affinity: nodeaffinity.GetRequiredNodeAffinity(pod),
