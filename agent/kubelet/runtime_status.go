@@ -157,5 +157,8 @@ func declaredFeatures() []string {
 	return nodedeclaredfeatures.DefaultFramework.DiscoverNodeFeatures(&types.NodeConfiguration{FeatureGates: featureGates{
 		"RestartAllContainersOnContainerExits": true,
 		"ExtendWebSocketsToKubelet":            true,
+
+		"InPlacePodLevelResourcesVerticalScaling": true,
+		"InPlacePodVerticalScalingInitContainers": true,
 	}})
 }

@@ -164,15 +164,21 @@ func (m *Manager) SetBurstableShares(milliCPU int64) error {
 
 // EnsurePod creates the pod's cgroup and sets its limits. It is idempotent.
 func (m *Manager) EnsurePod(pod *corev1.Pod, qos corev1.PodQOSClass) error {
-	r := PodResources(pod, qos)
-	if m.noQuota {
-		r.CPUQuota = 0
-	}
+	r := m.podResources(pod, qos)
 	// Don't change the PID limit of a running pod: it may have started with a higher one.
 	if !m.Exists(pod.UID, qos) {
 		r.PIDs = m.podPIDs
 	}
 	return m.ensure(m.PodPath(pod.UID, qos), r)
+}
+
+// podResources returns the limits of a pod's cgroup that this node enforces.
+func (m *Manager) podResources(pod *corev1.Pod, qos corev1.PodQOSClass) Resources {
+	r := PodResources(pod, qos)
+	if m.noQuota {
+		r.CPUQuota = 0
+	}
+	return r
 }
 
 // Exists reports whether the pod's cgroup exists.

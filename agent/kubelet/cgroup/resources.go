@@ -86,7 +86,7 @@ func WeightToShares(weight uint64) uint64 {
 func PodResources(pod *corev1.Pod, qos corev1.PodQOSClass) Resources {
 	requests := resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{})
 	limits := resourcehelper.PodLimits(pod, resourcehelper.PodResourcesOptions{})
-	cpuLimited, memoryLimited := allLimited(pod)
+	cpuLimited, memoryLimited := AllLimited(pod)
 	if qos == corev1.PodQOSBestEffort {
 		return Resources{CPUShares: minShares, Hugepages: HugepageLimits(requests)}
 	}
@@ -101,8 +101,8 @@ func PodResources(pod *corev1.Pod, qos corev1.PodQOSClass) Resources {
 	return r
 }
 
-// allLimited reports whether the CPU and the memory of the whole pod are limited.
-func allLimited(pod *corev1.Pod) (cpu, memory bool) {
+// AllLimited reports whether the CPU and the memory of the whole pod are limited.
+func AllLimited(pod *corev1.Pod) (cpu, memory bool) {
 	cpu, memory = true, true
 	for _, containers := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
 		for i := range containers {
@@ -253,7 +253,7 @@ func (m *Manager) LimitsSwap() bool {
 // write writes a value to a file. It does nothing if the file does not exist.
 func write(dir, file, value string) error {
 	name := filepath.Join(dir, file)
-	f, err := os.OpenFile(name, os.O_WRONLY, 0)
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_TRUNC, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -25,6 +25,7 @@ const (
 	AnnotationMessagePolicy       = "io.kubernetes.container.terminationMessagePolicy"
 	AnnotationPorts               = "io.kubernetes.container.ports"
 	AnnotationResources           = "io.kubernetes.container.resources"
+	AnnotationPodResources        = "io.kubernetes.pod.resources"
 	AnnotationPreStop             = "io.kubernetes.container.preStopHandler"
 	AnnotationGracePeriod         = "io.kubernetes.pod.terminationGracePeriod"
 	AnnotationDeletionGracePeriod = "io.kubernetes.pod.deletionGracePeriod"
@@ -76,6 +77,9 @@ func containerAnnotations(r Request) map[string]string {
 	}
 	if data, err := json.Marshal(c.Resources); err == nil {
 		a[AnnotationResources] = string(data)
+	}
+	if data, err := json.Marshal(pod.Spec.Resources); err == nil {
+		a[AnnotationPodResources] = string(data)
 	}
 	if len(c.Ports) > 0 {
 		if data, err := json.Marshal(c.Ports); err == nil {

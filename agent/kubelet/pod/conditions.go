@@ -15,7 +15,7 @@ import (
 // ownConditions are the conditions that the kubelet sets. All others are preserved.
 var ownConditions = []corev1.PodConditionType{
 	corev1.PodScheduled, corev1.PodReady, corev1.PodInitialized, corev1.ContainersReady, corev1.PodReadyToStartContainers,
-	corev1.AllContainersRestarting, corev1.PodResizePending,
+	corev1.AllContainersRestarting, corev1.PodResizePending, corev1.PodResizeInProgress,
 }
 
 func othersConditions(all []corev1.PodCondition) []corev1.PodCondition {
@@ -47,9 +47,7 @@ func (w *worker) setConditions(s *corev1.PodStatus, old *corev1.PodStatus) {
 	if hasRestartAllRule(pod) {
 		w.addCondition(s, old, w.restartAllCondition(s.Phase))
 	}
-	if w.resized && !isTerminal(s.Phase) {
-		w.addCondition(s, old, resizePending())
-	}
+	w.addResizeConditions(s)
 }
 
 func (w *worker) addCondition(s, old *corev1.PodStatus, c corev1.PodCondition) {

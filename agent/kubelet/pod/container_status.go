@@ -120,8 +120,7 @@ func (w *worker) instanceStatus(c *corev1.Container, inst *instance, before *cor
 		s.VolumeMounts = before.VolumeMounts
 		s.RestartCount = max(s.RestartCount, before.RestartCount)
 	}
-	s.AllocatedResources = c.Resources.Requests
-	s.Resources = c.Resources.DeepCopy()
+	w.setContainerResources(c, &s, inst)
 	if u := inst.GetUser().GetLinux(); u != nil {
 		s.User = &corev1.ContainerUser{Linux: &corev1.LinuxContainerUser{UID: u.Uid, GID: u.Gid, SupplementalGroups: u.SupplementalGroups}}
 	}
@@ -154,6 +153,9 @@ func (w *worker) missingStatus(c *corev1.Container, before *corev1.ContainerStat
 	}
 	s := corev1.ContainerStatus{Name: c.Name, Image: c.Image}
 	s.State.Waiting = k.notStarted()
+	if len(c.Resources.Requests) > 0 && (w.admitted || before != nil && before.Resources != nil) {
+		w.setContainerResources(c, &s, nil)
+	}
 	if before != nil {
 		s.RestartCount, s.LastTerminationState, s.VolumeMounts = before.RestartCount, before.LastTerminationState, before.VolumeMounts
 		if before.State.Running != nil && s.LastTerminationState.Terminated == nil {

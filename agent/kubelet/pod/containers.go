@@ -108,7 +108,7 @@ func (w *worker) shouldStart(c *corev1.Container, now *instance) bool {
 	case now.State != stateExited:
 		return false
 	}
-	return shouldRestart(w.pod, c, now.ExitCode)
+	return shouldRestart(w.pod, c, now.ExitCode) || w.stoppedForResize(now)
 }
 
 // killIfNeeded kills a running container that must be restarted or whose state is unknown. It

@@ -19,7 +19,7 @@ func (w *worker) inCrashLoopBackOff(c *corev1.Container) bool {
 			break
 		}
 	}
-	if last == nil {
+	if last == nil || w.stoppedForResize(last) {
 		return false
 	}
 	key, now := w.crashLoopKey(c), time.Now()
@@ -43,6 +43,7 @@ func (w *worker) inCrashLoopBackOff(c *corev1.Container) bool {
 	return false
 }
 
+// crashLoopKey changes with the container's image and resources, because that may end the crashes.
 func (w *worker) crashLoopKey(c *corev1.Container) string {
-	return string(w.uid) + "/" + c.Name + "/" + container.Hash(c)
+	return fmt.Sprintf("%s/%s/%s/%v", w.uid, c.Name, container.Hash(c), computeOf(c.Resources, w.pod.Spec.Resources))
 }

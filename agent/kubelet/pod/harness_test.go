@@ -28,6 +28,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 	"sigs.k8s.io/yaml"
 
+	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/image"
 	"skiff/agent/kubelet/objects"
@@ -53,6 +54,10 @@ type world struct {
 	pressure string
 	// refuseStatus makes the API server refuse statuses.
 	refuseStatus bool
+	// cgroups, if not nil, are files in dir. static turns on the static policies for CPUs and memory.
+	cgroups *cgroup.Manager
+	static  bool
+	swap    container.SwapBehavior
 
 	m      *Manager
 	cancel context.CancelFunc
@@ -162,6 +167,7 @@ func (w *world) start() {
 		MemoryCapacity: 1 << 30, Allocatable: func() corev1.ResourceList { return node.Status.Allocatable }, EnforceCPULimits: true, Objects: source,
 		Services: func(string) ([]*corev1.Service, error) { return nil, nil }, Warn: func(*corev1.Pod, string, string) {}, Log: log,
 	}
+	cnode.Cgroups, cnode.SwapBehavior, cnode.SwapCapacity = w.cgroups, w.swap, 1<<30
 	w.m = NewManager(Config{
 		Client: w.client, Runtime: delayed{w.rt, &w.startDelay, &w.stopDelay}, RuntimeName: "fake", Images: image.New(w.rt, w.events, image.Config{}), Node: cnode,
 		Volumes:        volume.New(volume.Config{PodsDir: cnode.PodsDir, Objects: source, Tokens: volume.ClientTokens(w.client), Claims: volume.ClientClaims(w.client), Mounter: w.mounter, Drivers: []volume.Driver{fullDriver{}}, Node: cnode, Log: log}),
@@ -172,6 +178,7 @@ func (w *world) start() {
 			}
 			return w.pressure
 		},
+		Cgroups: w.cgroups, StaticCPUPolicy: w.static, StaticMemoryPolicy: w.static,
 		ReservedPorts: []corev1.ContainerPort{{HostPort: 10250, Protocol: corev1.ProtocolTCP}},
 	})
 	factory := informers.New(w.client, informers.Options{})

@@ -45,6 +45,9 @@ type Config struct {
 	GetNode func() (*corev1.Node, error)
 	// AllowedUnsafeSysctls are sysctl names, or prefixes ending in *.
 	AllowedUnsafeSysctls []string
+	// StaticCPUPolicy and StaticMemoryPolicy are true if guaranteed pods can have CPUs or memory of their own. That resource
+	// of such pods cannot be resized.
+	StaticCPUPolicy, StaticMemoryPolicy bool
 	// ReservedPorts are host ports that pods may not use, except pods on the host network.
 	ReservedPorts []corev1.ContainerPort
 	// Features, if not nil, returns the features of a runtime handler ("" is the default handler).
@@ -84,13 +87,16 @@ type Manager struct {
 	// sourcesReady is true once all pods from the API and from static pod files are known, so that
 	// any other pod in the runtime is an orphan.
 	sourcesReady bool
-	shares       int64
+	// allCounted is true once each of these pods has a snapshot.
+	allCounted bool
+	shares     int64
 
 	admitting     sync.Mutex
 	durations     *durations
 	evictions     evictions
 	terminations  terminations
 	sandboxStarts sandboxStarts
+	resizes       resizeCounts
 }
 
 // NewManager returns a Manager. Call Run to start it.
@@ -175,7 +181,9 @@ func (m *Manager) Update(pod *corev1.Pod) {
 		m.updateMirror(pod)
 		return
 	}
-	m.worker(pod.UID).post(func(w *worker) { w.setPod(pod) })
+	w := m.worker(pod.UID)
+	w.wanted.Store(true)
+	w.post(func(w *worker) { w.setPod(pod) })
 }
 
 // Remove handles a pod that was deleted from the API.

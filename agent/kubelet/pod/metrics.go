@@ -25,7 +25,7 @@ var (
 
 // durations are the metrics of what the manager does. Their names are upstream's.
 type durations struct {
-	starts, operations, relists, intervals, cgroups *metric.Durations
+	starts, operations, relists, intervals, cgroups, resizes, deferrals *metric.Durations
 
 	mu     sync.Mutex
 	listed time.Time
@@ -42,11 +42,14 @@ func newDurations() *durations {
 			"Interval in seconds between relisting in PLEG. It is long, because changes are reported by events.", prometheus.DefBuckets),
 		cgroups: metric.NewDurations("kubelet_cgroup_manager_duration_seconds",
 			"Duration in seconds for cgroup manager operations. Broken down by method.", prometheus.DefBuckets, "operation_type"),
+		resizes: metric.NewDurations("kubelet_pod_resize_duration_milliseconds", "Duration in milliseconds of an attempt to resize a pod.", resizeBuckets, "success"),
+		deferrals: metric.NewDurations("kubelet_pod_deferred_resize_duration_seconds",
+			"Duration in seconds for which a resize was deferred.", deferralBuckets, "resolution", "priority_bucket"),
 	}
 }
 
 func (d *durations) all() []*metric.Durations {
-	return []*metric.Durations{d.starts, d.operations, d.relists, d.intervals, d.cgroups}
+	return []*metric.Durations{d.starts, d.operations, d.relists, d.intervals, d.cgroups, d.resizes, d.deferrals}
 }
 
 // started records how long a pod took to start. Pods that were already running when they were first
@@ -101,6 +104,7 @@ func (*Manager) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descTerminations
 	ch <- descVolumes
 	describeSandboxStarts(ch)
+	describeResizes(ch)
 	for _, d := range newDurations().all() {
 		d.Describe(ch)
 	}
@@ -134,6 +138,7 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	m.evictions.mu.Unlock()
 	m.terminations.collect(ch)
 	m.sandboxStarts.collect(ch)
+	m.collectResizes(ch)
 	for labels, n := range volumes {
 		ch <- metric.Gauge(descVolumes, float64(n), labels[0], labels[1])
 	}

@@ -27,7 +27,7 @@ func (w *worker) setPhase(s *corev1.PodStatus, old *corev1.PodStatus) {
 		// The pod was terminated before its containers ran.
 		s.Phase = endPhase(w.pod, s)
 	}
-	if isTerminal(s.Phase) && !isTerminal(old.Phase) && (!w.idle() || w.termination == nil && w.restartingAll()) {
+	if isTerminal(s.Phase) && !isTerminal(old.Phase) && (!w.idle() || w.termination == nil && (w.restartingAll() || w.restartingForResize())) {
 		s.Phase, s.Reason, s.Message = old.Phase, old.Reason, old.Message
 		if s.Phase == "" {
 			s.Phase = corev1.PodPending

@@ -60,6 +60,7 @@ func (w *worker) compute(old *corev1.PodStatus) corev1.PodStatus {
 	}
 	w.setPhase(&s, old)
 	w.setAddresses(&s, old)
+	w.setResources(&s, old)
 	w.setConditions(&s, old)
 	return s
 }

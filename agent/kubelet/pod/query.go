@@ -15,6 +15,7 @@ import (
 func (w *worker) publish() {
 	s := &snapshot{pod: w.pod, status: w.status, admitted: w.admitted, setUp: w.setUp, removed: w.removed, done: w.isDone()}
 	s.waitsForDevices = w.deviceErr != ""
+	s.allocation, s.claim = w.allocation, w.claim()
 	if before := w.snapshot.Load(); s.done && (before == nil || !before.done) {
 		w.m.cfg.Devices.Release(w.uid)
 		w.m.DevicesChanged()
@@ -29,7 +30,9 @@ func (w *worker) publish() {
 			attempt: restartCount(c), running: c.State == stateRunning,
 		})
 	}
-	w.m.durations.started(w.snapshot.Swap(s), s, w.seen)
+	before := w.snapshot.Swap(s)
+	w.m.durations.started(before, s, w.seen)
+	w.retryResizes(before, s)
 }
 
 // isDone reports whether the pod no longer uses the node's resources. Once its phase is final, the scheduler assigns them

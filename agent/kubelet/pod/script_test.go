@@ -2,7 +2,6 @@ package pod
 
 import (
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
@@ -19,7 +18,6 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
@@ -192,31 +190,15 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 	case "pressure": // pressure MESSAGE: only critical pods are admitted from now on
 		w.pressure = strings.Join(args[1:], " ")
 		return ""
-	case "resize": // resize POD CONTAINER CPU
-		pod, err := pods.Get(ctx, args[1], metav1.GetOptions{})
-		if err == nil {
-			for i := range pod.Spec.Containers {
-				if pod.Spec.Containers[i].Name == args[2] {
-					pod.Spec.Containers[i].Resources.Requests[corev1.ResourceCPU] = resource.MustParse(args[3])
-				}
-			}
-			_, err = pods.Update(ctx, pod, metav1.UpdateOptions{})
-		}
-		return fail(err)
-	case "resources": // the resources in the status
-		pod, err := pods.Get(ctx, args[1], metav1.GetOptions{})
-		if err != nil {
-			return fail(err)
-		}
-		var out []string
-		for _, c := range pod.Status.ContainerStatuses {
-			text, err := json.Marshal(map[string]any{"allocated": c.AllocatedResources, "applied": c.Resources})
-			if err != nil {
-				return fail(err)
-			}
-			out = append(out, c.Name+": "+string(text))
-		}
-		return lines(out)
+	case "resize", "resources", "usage", "cgroup", "policies":
+		out, err := w.resizeCommand(args)
+		return lines(out) + fail(err)
+	case "halt":
+		w.halt()
+		return ""
+	case "start":
+		w.start()
+		return ""
 	case "restart":
 		w.halt()
 		w.start()
@@ -331,7 +313,7 @@ func state(s *corev1.ContainerState) string {
 	return "nothing"
 }
 
-// metric returns the samples of a counter.
+// metric returns the samples of a counter or a gauge.
 func (w *world) metric(name string) string {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(w.m)
@@ -349,7 +331,7 @@ func (w *world) metric(name string) string {
 			for _, l := range m.Label {
 				line += l.GetName() + "=" + l.GetValue() + " "
 			}
-			out = append(out, line+strconv.FormatFloat(m.GetCounter().GetValue(), 'g', -1, 64))
+			out = append(out, line+strconv.FormatFloat(m.GetCounter().GetValue()+m.GetGauge().GetValue(), 'g', -1, 64))
 		}
 	}
 	return lines(out)

@@ -18,6 +18,7 @@ const (
 	opSetup      = "setup"
 	opSandbox    = "sandbox"
 	opStart      = "start"
+	opResize     = "resize"
 	opRestartAll = "reset"
 	opTeardown   = "down"
 	opDelete     = "delete"
@@ -32,15 +33,16 @@ func (w *worker) beginSetup() {
 		return
 	}
 	w.refresh = false
-	m := w.m
+	m, resizing := w.m, w.resizing()
 	w.begin(opSetup, "", func(ctx context.Context) func(*worker) {
-		good, err := m.setup(ctx, pod, ips, fresh)
+		good, err := m.setup(ctx, pod, ips, fresh, resizing)
 		return func(w *worker) { w.endSetup(good, err) }
 	})
 }
 
-func (m *Manager) setup(ctx context.Context, pod *corev1.Pod, ips []string, fresh bool) (time.Duration, error) {
-	if fresh && m.cfg.Cgroups != nil {
+func (m *Manager) setup(ctx context.Context, pod *corev1.Pod, ips []string, fresh, resizing bool) (time.Duration, error) {
+	// A resize lowers the limits of the cgroup only when that is safe.
+	if fresh && m.cfg.Cgroups != nil && !(resizing && m.cfg.Cgroups.Exists(pod.UID, container.QOS(pod))) {
 		began := time.Now()
 		if err := m.cfg.Cgroups.EnsurePod(pod, container.QOS(pod)); err != nil {
 			return 0, cgroupError{err}

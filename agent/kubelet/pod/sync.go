@@ -84,7 +84,7 @@ func (w *worker) mainContainersDone() bool {
 	for i := range w.pod.Spec.Containers {
 		c := &w.pod.Spec.Containers[i]
 		last := w.runtime.latest(c.Name)
-		if last == nil || last.State != stateExited || shouldRestart(w.pod, c, last.ExitCode) {
+		if last == nil || last.State != stateExited || w.shouldStart(c, last) {
 			return false
 		}
 		ended = max(ended, last.FinishedAt)
@@ -116,6 +116,7 @@ func (w *worker) syncRunning() {
 	if !w.admitted && !w.admit() {
 		return
 	}
+	w.admitResize()
 	if !w.hasDevices() || w.op != nil {
 		return
 	}
@@ -130,6 +131,9 @@ func (w *worker) syncRunning() {
 	}
 	if !w.refreshAt.IsZero() {
 		w.wake(w.refreshAt)
+	}
+	if w.syncResize() {
+		return
 	}
 	sandbox, attempt, why := w.runtime.currentSandbox(w.pod)
 	if why != "" {

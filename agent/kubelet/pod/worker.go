@@ -29,11 +29,18 @@ type worker struct {
 	// pod is the last known object with the status from the API (for a static pod, from its mirror
 	// pod). It is nil for an orphan that was found in the runtime.
 	pod *corev1.Pod
-	// allocation has the resources that the pod was started with. allocatedPod is the version of pod to which it was applied,
-	// and resized is true if the API's object has others.
-	allocation   *allocation
-	allocatedPod *corev1.Pod
-	resized      bool
+	// allocation has the resources that the node has granted, and total their sums once they were needed. allocatedPod is
+	// the version of pod to which it was applied. desired is the API's object if that asks for others.
+	allocation            *allocation
+	total                 *corev1.ResourceRequirements
+	allocatedPod, desired *corev1.Pod
+	// resizePending is why the desired resources are not allocated. undecided is true if that cannot be told yet, and
+	// resizeTrigger is why it may have changed.
+	resizePending *corev1.PodCondition
+	undecided     bool
+	resizeTrigger string
+	// resize is nil until a resize has been accepted.
+	resize *resize
 	// removed is true once the pod was deleted from the API, or the static pod's file was removed.
 	removed bool
 	// orphan is true if the pod exists in the runtime but not in the API.
@@ -86,6 +93,8 @@ type worker struct {
 	terminationMessages map[string]string
 
 	snapshot atomic.Pointer[snapshot]
+	// wanted is true once the manager was given the pod, which the worker may not have seen yet.
+	wanted atomic.Bool
 }
 
 // snapshot is a worker's state for readers in other goroutines.
@@ -94,6 +103,9 @@ type snapshot struct {
 	status corev1.PodStatus
 	// admitted pods count against the node's resources until done is true.
 	admitted, done bool
+	// allocation is that of pod. claim is the resize that it waits for, if any.
+	allocation *allocation
+	claim      *claim
 	// setUp is true once the pod's volumes exist.
 	setUp           bool
 	waitsForDevices bool

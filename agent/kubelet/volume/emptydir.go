@@ -9,6 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourcehelper "k8s.io/component-helpers/resource"
 
+	"skiff/agent/kubelet/cgroup"
+	"skiff/agent/kubelet/container"
 	"skiff/internal/quantity"
 )
 
@@ -75,10 +77,7 @@ func (m *Manager) memoryOptions(pod *corev1.Pod, v *corev1.Volume) string {
 		allocatable := m.cfg.Node.Allocatable()
 		lower(allocatable.Memory().Value())
 	}
-	if allMemoryLimited(pod) {
-		limits := resourcehelper.PodLimits(pod, resourcehelper.PodResourcesOptions{})
-		lower(limits.Memory().Value())
-	}
+	lower(cgroup.PodResources(pod, container.QOS(pod)).Memory)
 	if v.EmptyDir.SizeLimit != nil {
 		lower(v.EmptyDir.SizeLimit.Value())
 	}
@@ -86,15 +85,6 @@ func (m *Manager) memoryOptions(pod *corev1.Pod, v *corev1.Volume) string {
 		return ""
 	}
 	return "size=" + strconv.FormatInt(size, 10)
-}
-
-func allMemoryLimited(pod *corev1.Pod) bool {
-	for i := range pod.Spec.Containers {
-		if pod.Spec.Containers[i].Resources.Limits.Memory().IsZero() {
-			return false
-		}
-	}
-	return true
 }
 
 // hugepageSize returns the medium's huge page size, or else the only size that the pod requests.

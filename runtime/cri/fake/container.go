@@ -2,6 +2,7 @@ package fake
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"time"
@@ -222,7 +223,11 @@ func (r *Runtime) UpdateContainerResources(_ context.Context, req *runtimeapi.Up
 	if c == nil {
 		return nil, status.Errorf(codes.NotFound, "an error occurred when try to find container %q: not found", req.ContainerId)
 	}
-	c.resources = req.Linux
+	l := req.Linux
+	if err := r.begin("UpdateContainerResources", fmt.Sprintf("%s shares=%d quota=%d memory=%d", r.subject(c), l.GetCpuShares(), l.GetCpuQuota(), l.GetMemoryLimitInBytes())); err != nil {
+		return nil, err
+	}
+	c.resources = l
 	return &runtimeapi.UpdateContainerResourcesResponse{}, nil
 }
 

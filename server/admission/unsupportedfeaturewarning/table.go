@@ -29,7 +29,6 @@ var table = map[target]finder{
 	{"apps", "statefulsets", ""}:       podWarnings,
 	{"batch", "cronjobs", ""}:          podWarnings,
 	{"batch", "jobs", ""}:              podWarnings,
-	{"", "pods", "resize"}:             always("running containers are not resized yet: recreate the pod to change its resources"),
 
 	{"", "persistentvolumes", ""}:                             persistentVolumeWarnings,
 	{"", "services", ""}:                                      serviceWarnings,

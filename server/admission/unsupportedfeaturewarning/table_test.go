@@ -60,7 +60,7 @@ var supported = map[target]string{
 
 // TestAllResources checks that it was decided for each resource whether it needs a warning.
 func TestAllResources(t *testing.T) {
-	stored := map[target]bool{{"", "pods", "resize"}: true}
+	stored := map[target]bool{}
 	for _, r := range builtin.Resources(builtin.Deps{}) {
 		if r.Create != nil || r.Computed != nil {
 			continue // they are answered, not stored
