@@ -84,11 +84,16 @@ func (c *Client) listAll(ctx context.Context, pods int) error {
 	return nil
 }
 
-// deleteAll deletes the pods with one request, and the remaining ones with another, like kubectl.
+// deleteAll deletes the pods with one request. On a slow machine, upstream does not finish within its
+// time limit for requests; the remaining pods are then deleted with another one.
 func (c *Client) deleteAll(ctx context.Context) error {
 	now := int64(0)
 	begin := time.Now()
-	if err := c.admin.CoreV1().Pods(podsNamed).DeleteCollection(ctx, metav1.DeleteOptions{GracePeriodSeconds: &now}, metav1.ListOptions{}); err != nil {
+	err := c.admin.CoreV1().Pods(podsNamed).DeleteCollection(ctx, metav1.DeleteOptions{GracePeriodSeconds: &now}, metav1.ListOptions{})
+	if err != nil && time.Since(begin) >= time.Minute {
+		err = c.admin.CoreV1().Pods(podsNamed).DeleteCollection(ctx, metav1.DeleteOptions{GracePeriodSeconds: &now}, metav1.ListOptions{})
+	}
+	if err != nil {
 		return err
 	}
 	c.add(compare.Series{Group: "Deleting a collection", Name: "until the response", Unit: "ms", Of: "pods"}, deletedPods, milliseconds(time.Since(begin)))
