@@ -1,6 +1,7 @@
 // Package payload embeds the executables that skiff needs, compressed, and extracts them to disk:
 //
-//	runc, containerd-shim-runc-v2   run containers
+//	runc, container-monitor         run containers
+//	containerd-shim-runc-v2         runs those of other runtimes, and of the clients of containerd's socket
 //	skiff-cni                       the built-in CNI plugin
 //	kubectl                         runs as `skiff kubectl`
 //	pause                           the program in the pause image
@@ -9,6 +10,6 @@
 // is not under version control. Without these files the package still compiles, but Available and
 // Stage return ErrMissing.
 //
-//	dir, err := payload.Stage(filepath.Join(dataDir, "bin"), payload.Runc, payload.Shim, payload.CNI)
+//	dir, err := payload.Stage(filepath.Join(dataDir, "bin"), payload.Runc, payload.Monitor, payload.CNI)
 //	runc := filepath.Join(dir, payload.Runc)
 package payload

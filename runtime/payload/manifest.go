@@ -13,6 +13,7 @@ import (
 // Names of the executables, which are also their file names.
 const (
 	Runc    = "runc"
+	Monitor = "container-monitor"
 	Shim    = "containerd-shim-runc-v2"
 	CNI     = "skiff-cni"
 	Kubectl = "kubectl"
