@@ -76,8 +76,8 @@ test-vm: ## tests that need iSCSI or project quotas, in a virtual machine with D
 	go test -count=1 -v -timeout 20m -exec '$(CURDIR)/scripts/vm' ./agent/kubelet/volume/iscsi ./agent/kubelet/localvolume/projectquota
 
 .PHONY: test-kill
-test-kill: build ## kill an agent and a server 24 times while pods are created and deleted; needs root
-	SKIFF_KILL_ROUNDS=24 go test ./test/e2e -run 'TestKilled$$' -v -timeout 30m
+test-kill: build ## kill an agent, a server and the helpers of their containers 24 times while pods are created and deleted; needs root
+	SKIFF_KILL_ROUNDS=24 go test ./test/e2e -run 'TestKilled(Helpers)?$$' -v -timeout 30m
 
 .PHONY: chaos
 chaos: build ## inject failures into a server under load, 10 times each: kill, stop, full disk, power failure, wrong clock, slow disk; needs root

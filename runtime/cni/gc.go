@@ -19,8 +19,39 @@ type Attachment = ipam.Owner
 
 // GC releases the addresses, links and host ports of all attachments except the valid ones, and
 // restores the anti-spoofing filters of the valid ones. The node calls it at start with the runtime's
-// sandboxes, because nothing else cleans up after a killed plugin.
+// sandboxes, to clean up after a plugin that was killed together with skiff.
 func (c Config) GC(valid []Attachment) error { return c.reconcile(&valid) }
+
+// Detach removes an attachment. It is not an error if parts of it do not exist.
+func (c Config) Detach(store *ipam.Store, a Attachment) error {
+	addrs, err := store.AddressesOf(a)
+	err = errors.Join(err, hostport.New(c.Table).Delete(hostport.Key(a.ContainerID, a.IfName)))
+	_ = hostport.EndFlows(addrs) // not possible on every kernel
+	// Release the address last: it must not be reused while anything still refers to it.
+	return errors.Join(
+		err,
+		attach.Del(c.Bridge, a.ContainerID, a.IfName, addrs),
+		antispoof.New(c.Bridge).RemovePort(attach.HostLink(a.ContainerID, a.IfName)),
+		store.Release(a),
+	)
+}
+
+// DetachOrphans removes the attachments of containers that do not exist. Unlike GC, it may be called
+// while pods start, if a container exists before the plugin runs for it.
+func (c Config) DetachOrphans(exists func(containerID string) bool) error {
+	store, err := ipam.Open(c.StateDir)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	taken, err := store.All()
+	for _, owner := range taken {
+		if owner.ContainerID != "" && !exists(owner.ContainerID) {
+			err = errors.Join(err, c.Detach(store, owner))
+		}
+	}
+	return err
+}
 
 // RestoreAntiSpoofing restores the filters of all attachments after another program has
 // removed them. It may be called while pods start and stop.

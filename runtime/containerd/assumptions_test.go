@@ -17,12 +17,16 @@ func stepAssumptions(t *testing.T, b *box) {
 	if _, err := d.ImportImages(testContext(t), bytes.NewReader(dockerArchive(t, "busybox:test")), nil); err != nil {
 		t.Fatal(err)
 	}
-	p := b.runPod(t, d, b.podConfig("one"))
-	pod := containerd.Pod{Sandbox: p.ID, Container: p.start(t, d, "main", nil, "sleep", "3600"), Image: busyboxImage}
+	p, withShim := b.runPod(t, d, b.podConfig("one")), b.runShimPod(t, d)
+	pod := containerd.Pod{
+		Sandbox: p.ID, Container: p.start(t, d, "main", nil, "sleep", "3600"), Image: busyboxImage,
+		ShimSandbox: withShim.ID, ShimContainer: withShim.start(t, d, "main", nil, "sleep", "3600"),
+	}
 	for _, a := range containerd.Assumptions {
 		if err := a.Check(testContext(t), d, pod); err != nil {
 			t.Errorf("%s: %v\nlook at containerd's %s", a.What, err, a.Source)
 		}
 	}
 	removePod(t, d, p.ID)
+	removePod(t, d, withShim.ID)
 }

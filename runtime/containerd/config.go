@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 
+	"skiff/runtime/cni"
 	"skiff/runtime/containerd/registry"
 	"skiff/runtime/instance"
 )
@@ -55,16 +56,18 @@ type PauseImage struct {
 type Config struct {
 	Layout
 
-	// Runc and Shim are the absolute paths of the executables. They must exist as long as any
-	// container that was started with them.
-	Runc, Shim string
-	Pause      PauseImage
+	// Runc, Monitor and Shim are the absolute paths of the executables. Runc and Shim must exist as
+	// long as any container that a shim has started with them.
+	Runc, Monitor, Shim string
+	Pause               PauseImage
 	// Runtimes are those that pods can use in place of runc.
 	Runtimes []InstalledRuntime
 
 	// CNIBinDirs contain the CNI plugins, and CNIConfDir the network configuration.
 	CNIBinDirs []string
 	CNIConfDir string
+	// Network is the built-in pod network. Only its names and its state directory are used.
+	Network cni.Config
 
 	// Registries locates the configuration of registries: mirrors, CAs, credentials.
 	Registries registry.Files
@@ -82,7 +85,7 @@ type Config struct {
 func (c *Config) validate() error {
 	for _, p := range []struct{ name, path string }{
 		{"root", c.Root}, {"state", c.State}, {"socket dir", c.SocketDir}, {"run dir", c.Run},
-		{"runc", c.Runc}, {"shim", c.Shim}, {"cni conf dir", c.CNIConfDir},
+		{"runc", c.Runc}, {"monitor", c.Monitor}, {"shim", c.Shim}, {"cni conf dir", c.CNIConfDir},
 	} {
 		if !filepath.IsAbs(p.path) {
 			return fmt.Errorf("containerd %s: %q is not an absolute path", p.name, p.path)
@@ -103,6 +106,9 @@ func (c *Config) grpcAddress() string { return filepath.Join(c.Run, "containerd.
 
 // ttrpcAddress returns the address to which shims publish their events.
 func (c *Config) ttrpcAddress() string { return filepath.Join(c.Run, "events.sock") }
+
+// monitoredBundles returns the directory of the tasks that have no shim.
+func (l Layout) monitoredBundles() string { return filepath.Join(l.State, "tasks") }
 
 // runcRoot returns runc's state directory.
 func (l Layout) runcRoot() string { return filepath.Join(l.State, "runc") }

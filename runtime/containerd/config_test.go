@@ -8,7 +8,7 @@ import (
 
 func TestValidate(t *testing.T) {
 	good := Config{
-		Layout: LayoutFor("/srv/x"), Runc: "/b/runc", Shim: "/b/shim", CNIConfDir: "/c",
+		Layout: LayoutFor("/srv/x"), Runc: "/b/runc", Monitor: "/b/monitor", Shim: "/b/shim", CNIConfDir: "/c",
 		Pause: PauseImage{Name: "localhost/pause:1", Archive: func() io.Reader { return nil }},
 	}
 	if err := good.validate(); err != nil {

@@ -7,6 +7,8 @@ import (
 	"github.com/containerd/containerd/v2/cmd/containerd/server/config"
 	"github.com/containerd/containerd/v2/version"
 	"github.com/containerd/platforms"
+
+	"skiff/runtime/containerd/tasks"
 )
 
 const (
@@ -102,9 +104,8 @@ func runcRuntime(c *Config) table {
 		"runtime_type": runcType,
 		"runtime_path": c.Shim,
 		"sandboxer":    "podsandbox",
-		// Pods of a namespace with the same annotation share a shim; see sanitizeSandbox and
-		// docs/adr.
-		"pod_annotations": []string{GroupAnnotation},
+		// See sanitizeSandbox.
+		"pod_annotations": []string{tasks.NoProcessAnnotation},
 		"options": table{
 			"BinaryName":    c.Runc,
 			"Root":          c.runcRoot(),

@@ -105,6 +105,7 @@ func (d *Daemon) start(ctx context.Context) error {
 	registerDiffer(differWalking, nil)
 	registerDiffer(differPull, d.cfg.checkFree)
 	registerShimServer()
+	registerTaskRuntime(&d.cfg)
 	if err := registerTransferPlugin(d.cfg.Registries, d.cfg.checkFree); err != nil {
 		return err
 	}
@@ -175,7 +176,7 @@ func (d *Daemon) Images() cri.Images { return &imageService{d} }
 // SandboxImage returns the name of the image that sandboxes use.
 func (d *Daemon) SandboxImage() string { return d.cfg.Pause.Name }
 
-// Close stops the daemon. Containers and their shims keep running.
+// Close stops the daemon. Containers keep running.
 func (d *Daemon) Close() error {
 	d.closeOnce.Do(func() {
 		d.cancel()

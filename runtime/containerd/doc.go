@@ -4,7 +4,7 @@
 // The node uses it through runtime/cri:
 //
 //	d, err := containerd.New(containerd.Config{Layout: containerd.LayoutFor(dataDir), ...})
-//	defer d.Close() // containers and shims keep running
+//	defer d.Close() // containers keep running
 //	kubelet.New(cfg, kubelet.Deps{Runtime: d.Runtime(), Images: d.Images()})
 //
 // containerd's plugin registry is global to the process, and its CRI service cannot be stopped and
@@ -20,7 +20,7 @@
 //
 // # After a restart
 //
-// Shims outlive the daemon. New connects to running shims, and recovers the exit codes of
-// containers that have exited in the meantime (see recover_exit_codes.go). Purge removes
-// everything; no daemon may be running.
+// Containers outlive the daemon, and so do their parents: monitors for those of the embedded runc
+// (package tasks), shims for other runtimes. New connects to both, and recovers the exit codes of
+// containers that have exited in the meantime. Purge removes everything; no daemon may be running.
 package containerd

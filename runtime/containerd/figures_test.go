@@ -17,7 +17,7 @@ import (
 )
 
 // TestFigures measures startup times, memory and CPU time, and prints them. Run it with
-// SKIFF_FIGURES=1 go test -run Figures -v. With SKIFF_FIGURES=group, the pods share a shim.
+// SKIFF_FIGURES=1 go test -run Figures -v.
 func TestFigures(t *testing.T) {
 	if os.Getenv("SKIFF_FIGURES") == "" {
 		t.Skip("set SKIFF_FIGURES=1 to measure")
@@ -61,10 +61,10 @@ func stepFigures(t *testing.T, b *box) {
 		}
 	}
 	time.Sleep(5 * time.Second)
-	daemon, shims := cpu(b)
+	daemon, monitors := cpu(b)
 	time.Sleep(60 * time.Second) // one period of the statistics
-	daemon2, shims2 := cpu(b)
-	fmt.Printf("idle with twenty pods, CPU per minute: daemon %d ms, shims %d ms\n", (daemon2 - daemon).Milliseconds(), (shims2 - shims).Milliseconds())
+	daemon2, monitors2 := cpu(b)
+	fmt.Printf("idle with twenty pods, CPU per minute: daemon %d ms, monitors %d ms\n", (daemon2 - daemon).Milliseconds(), (monitors2 - monitors).Milliseconds())
 	for i, name := range []string{"sandbox", "container", "pod"} {
 		slices.Sort(steps[i])
 		fmt.Printf("%s start: p50 %d ms, min %d, max %d\n", name, steps[i][10].Milliseconds(), steps[i][0].Milliseconds(), steps[i][19].Milliseconds())
@@ -74,9 +74,6 @@ func stepFigures(t *testing.T, b *box) {
 // timePod starts a pod and appends the start times of its sandbox, its container and the whole pod.
 func timePod(t *testing.T, d *containerd.Daemon, b *box, name string, out [3][]time.Duration) [3][]time.Duration {
 	conf := b.podConfig(name)
-	if os.Getenv("SKIFF_FIGURES") == "group" {
-		conf.Annotations = map[string]string{containerd.GroupAnnotation: "all"}
-	}
 	start := time.Now()
 	p := b.runPod(t, d, conf)
 	sandbox := time.Since(start)
@@ -88,7 +85,7 @@ func timePod(t *testing.T, d *containerd.Daemon, b *box, name string, out [3][]t
 	return out
 }
 
-// memory prints the resident and anonymous memory of this process and of the box's shims.
+// memory prints the resident and anonymous memory of this process and of the box's monitors.
 func memory(when string, b *box) {
 	runtime.GC()
 	debug.FreeOSMemory()
@@ -96,25 +93,25 @@ func memory(when string, b *box) {
 	rss, anon := smaps("self")
 	fmt.Printf("%s: daemon %.1f MiB resident, %.1f anonymous, %d goroutines", when, rss, anon, runtime.NumGoroutine())
 	procs, _ := filepath.Glob("/proc/[0-9]*/cmdline")
-	var n, shimRSS, shimAnon float64
+	var n, monitorRSS, monitorAnon float64
 	for _, f := range procs {
 		cmdline, _ := os.ReadFile(f)
-		if strings.Contains(string(cmdline), "shim-runc-v2") && strings.Contains(string(cmdline), b.in.RunDir()) {
+		if strings.Contains(string(cmdline), "container-monitor") && strings.Contains(string(cmdline), b.in.RunDir()) {
 			r, a := smaps(filepath.Base(filepath.Dir(f)))
-			n, shimRSS, shimAnon = n+1, shimRSS+r, shimAnon+a
+			n, monitorRSS, monitorAnon = n+1, monitorRSS+r, monitorAnon+a
 		}
 	}
-	fmt.Printf("; %.0f shims %.1f MiB resident, %.1f anonymous\n", n, shimRSS, shimAnon)
+	fmt.Printf("; %.0f monitors %.1f MiB resident, %.1f anonymous\n", n, monitorRSS, monitorAnon)
 }
 
-// cpu returns the CPU time used by this process and by the box's shims.
-func cpu(b *box) (daemon, shims time.Duration) {
+// cpu returns the CPU time used by this process and by the box's monitors.
+func cpu(b *box) (daemon, monitors time.Duration) {
 	procs, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 	for _, f := range procs {
 		pid := filepath.Base(filepath.Dir(f))
 		cmdline, _ := os.ReadFile(f)
-		isShim := strings.Contains(string(cmdline), "shim-runc-v2") && strings.Contains(string(cmdline), b.in.RunDir())
-		if !isShim && pid != strconv.Itoa(os.Getpid()) {
+		isMonitor := strings.Contains(string(cmdline), "container-monitor") && strings.Contains(string(cmdline), b.in.RunDir())
+		if !isMonitor && pid != strconv.Itoa(os.Getpid()) {
 			continue
 		}
 		// schedstat contains each thread's CPU time in nanoseconds.
@@ -123,15 +120,15 @@ func cpu(b *box) (daemon, shims time.Duration) {
 			data, _ := os.ReadFile(th)
 			if f := strings.Fields(string(data)); len(f) > 0 {
 				ns, _ := strconv.ParseInt(f[0], 10, 64)
-				if isShim {
-					shims += time.Duration(ns)
+				if isMonitor {
+					monitors += time.Duration(ns)
 				} else {
 					daemon += time.Duration(ns)
 				}
 			}
 		}
 	}
-	return daemon, shims
+	return daemon, monitors
 }
 
 func smaps(pid string) (rss, anon float64) {

@@ -16,7 +16,7 @@ const (
 	busyboxImage = "docker.io/library/busybox:test"
 )
 
-var applets = []string{"sh", "sleep", "cat", "echo", "httpd", "wget", "ls", "id", "kill", "touch", "ip", "true", "false", "nc", "test", "mkdir", "env", "tr", "head", "seq", "ps", "hostname", "rm", "stty", "tee"}
+var applets = []string{"sh", "sleep", "cat", "echo", "httpd", "wget", "ls", "id", "kill", "touch", "ip", "true", "false", "nc", "test", "mkdir", "env", "tr", "head", "seq", "ps", "hostname", "rm", "stty", "tee", "readlink", "wc", "dd"}
 
 // dockerArchive returns an archive in the format of `docker save`, with busybox in one layer.
 func dockerArchive(t testing.TB, repoTags ...string) []byte {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	task "github.com/containerd/containerd/api/runtime/task/v3"
@@ -296,7 +297,9 @@ var harmlessMessages = []struct {
 	{[]string{"failed to reload cni configuration"}, func(msg string, _ error) bool { return strings.Contains(msg, "/net.d/.") }},
 	// A client of exec or attach has disconnected.
 	{[]string{"Failed to pipe ", "Failed to close stdin for container"}, nil},
-	// The same cause. errgrpc.ToNative keeps only the text; "unknown status" follows.
+	// A command has exited without reading all of its input.
+	{[]string{"Failed to redirect stdin for container exec"}, func(_ string, err error) bool { return errors.Is(err, syscall.EPIPE) }},
+	// A client has disconnected during a call. errgrpc.ToNative keeps only the text; "unknown status" follows.
 	{[]string{"get state for "}, func(_ string, err error) bool { return err != nil && err.Error() == context.Canceled.Error() }},
 	{[]string{"unknown status"}, nil},
 	// A shim exited during a call.

@@ -19,7 +19,11 @@ import (
 )
 
 // Pod is a pod with a running container, with which Assumptions are checked.
-type Pod struct{ Sandbox, Container, Image string }
+type Pod struct {
+	Sandbox, Container, Image string
+	// ShimSandbox and ShimContainer belong to a second pod, which has a shim.
+	ShimSandbox, ShimContainer string
+}
 
 // Assumptions are the assumptions of internals.go about a running daemon. If one does not hold
 // after an upgrade of containerd, look at Source in containerd's source code. TestAssumptions
@@ -32,10 +36,10 @@ var Assumptions = []struct {
 		"each task has a bundle, which names its shim and its runc",
 		"core/runtime/v2/bundle.go, core/runtime/v2/binary.go, cmd/containerd-shim-runc-v2/runc/container.go",
 		func(_ context.Context, d *Daemon, p Pod) error {
-			if shims := filepath.Dir(d.cfg.Shim); !startedFrom(filepath.Join(d.cfg.taskBundles(), p.Sandbox), shims) {
+			if shims := filepath.Dir(d.cfg.Shim); !startedFrom(filepath.Join(d.cfg.taskBundles(), p.ShimSandbox), shims) {
 				return fmt.Errorf("the sandbox's bundle does not name %s", shims)
 			}
-			options, err := os.ReadFile(filepath.Join(d.cfg.taskBundles(), p.Container, "options.json"))
+			options, err := os.ReadFile(filepath.Join(d.cfg.taskBundles(), p.ShimContainer, "options.json"))
 			if err == nil && !strings.Contains(string(options), d.cfg.Runc) {
 				err = fmt.Errorf("the container's options do not name %s: %s", d.cfg.Runc, options)
 			}
@@ -46,7 +50,7 @@ var Assumptions = []struct {
 		"a bundle tells where its shim listens for ttrpc",
 		"core/runtime/v2/shim_manager.go: restoreBootstrapParams",
 		func(ctx context.Context, d *Daemon, p Pod) error {
-			state, err := taskState(ctx, filepath.Join(d.cfg.taskBundles(), p.Container), p.Container)
+			state, err := taskState(ctx, filepath.Join(d.cfg.taskBundles(), p.ShimContainer), p.ShimContainer)
 			if err == nil && state.GetStatus() != tasktypes.Status_RUNNING {
 				err = fmt.Errorf("the shim says %v of a running container", state)
 			}
@@ -62,7 +66,7 @@ var Assumptions = []struct {
 				return fmt.Errorf("found the shims %v, %w", found, err)
 			}
 			cwd, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", found[0]))
-			if err == nil && cwd != filepath.Join(d.cfg.taskBundles(), p.Sandbox) {
+			if err == nil && cwd != filepath.Join(d.cfg.taskBundles(), p.ShimSandbox) {
 				err = fmt.Errorf("the shim runs in %s", cwd)
 			}
 			return err

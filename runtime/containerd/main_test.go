@@ -13,6 +13,7 @@ import (
 	"github.com/containernetworking/plugins/pkg/ns"
 
 	"skiff/internal/netnstest"
+	"skiff/internal/ociruntime"
 	"skiff/runtime/cni"
 	"skiff/runtime/containerd"
 	"skiff/runtime/instance"
@@ -26,6 +27,9 @@ const (
 	envStep    = "SKIFF_TEST_STEP"
 	envDataDir = "SKIFF_TEST_DATA_DIR"
 )
+
+// shimHandler is runc as an installed runtime, whose pods have a shim.
+const shimHandler = "installed"
 
 // box is a simulated machine with its own data directory, network namespace and cgroups.
 type box struct {
@@ -123,6 +127,7 @@ func (b *box) config(t testing.TB) containerd.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c.Runtimes = []containerd.InstalledRuntime{{Runtime: ociruntime.Runtime{Handler: shimHandler}, Path: c.Runc}}
 	if _, err := b.network().Write(c.CNIConfDir); err != nil {
 		t.Fatal(err)
 	}

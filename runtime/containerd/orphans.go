@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/containerd/v2/core/sandbox"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
+	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 )
 
@@ -105,4 +106,17 @@ func (d *Daemon) removeOrphanedNetNS(ctx context.Context, paths []string) error 
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// detachOrphans releases the addresses of sandboxes that do not exist. If the CNI plugin fails to add
+// a sandbox and then to delete it, for example because it is killed, CRI forgets the sandbox.
+func (d *Daemon) detachOrphans(ctx context.Context) {
+	ctx = namespaces.WithNamespace(ctx, namespace)
+	err := d.cfg.Network.DetachOrphans(func(id string) bool {
+		_, err := d.services.client.SandboxStore().Get(ctx, id)
+		return !errdefs.IsNotFound(err)
+	})
+	if err != nil {
+		d.log.Warn("cannot release the address of a pod that has failed to start", "err", err)
+	}
 }

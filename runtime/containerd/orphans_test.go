@@ -10,8 +10,10 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/runtime/containerd"
+	"skiff/runtime/payload"
 )
 
 func init() {
@@ -118,6 +120,40 @@ func stepOrphans(t *testing.T, b *box) {
 	})
 	if podIP(t, d, p.ID) == "" {
 		t.Error("the pod has lost its network")
+	}
+	removePod(t, d, p.ID)
+}
+
+func init() { steps["killed plugin"] = stepKilledPlugin }
+
+// TestKilledPlugin checks that a CNI plugin that fails after it has done its work, and then fails to
+// undo it, leaves no address allocated.
+func TestKilledPlugin(t *testing.T) { newBox(t).step(t, "killed plugin") }
+
+func stepKilledPlugin(t *testing.T, b *box) {
+	conf, dir := b.config(t), t.TempDir()
+	script := fmt.Sprintf(`#!/bin/sh
+case $CNI_COMMAND/$CNI_ARGS in
+ADD/*doomed*) %[1]s; exit 1 ;;
+DEL/*doomed*) exit 1 ;;
+esac
+exec %[1]s
+`, filepath.Join(conf.CNIBinDirs[0], payload.CNI))
+	if err := os.WriteFile(filepath.Join(dir, payload.CNI), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	conf.CNIBinDirs = []string{dir}
+	d, err := containerd.New(conf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	p := b.runPod(t, d, b.podConfig("bystander"))
+	if _, err := d.Runtime().RunPodSandbox(testContext(t), &runtimeapi.RunPodSandboxRequest{Config: b.podConfig("doomed")}); err == nil {
+		t.Fatal("the plugin has not failed")
+	}
+	if left := glob(t, filepath.Join(b.network().StateDir, "10.*")); len(left) != 1 || filepath.Base(left[0]) != podIP(t, d, p.ID) {
+		t.Errorf("allocated addresses: %v", left)
 	}
 	removePod(t, d, p.ID)
 }

@@ -29,7 +29,7 @@ func (b *box) podConfig(name string, ports ...*runtimeapi.PortMapping) *runtimea
 		Labels:       map[string]string{"test": name},
 		Linux: &runtimeapi.LinuxPodSandboxConfig{
 			CgroupParent:    b.in.CgroupParent() + "/pod-" + name,
-			SecurityContext: &runtimeapi.LinuxSandboxSecurityContext{NamespaceOptions: &runtimeapi.NamespaceOption{}},
+			SecurityContext: &runtimeapi.LinuxSandboxSecurityContext{NamespaceOptions: &runtimeapi.NamespaceOption{Pid: runtimeapi.NamespaceMode_CONTAINER}},
 		},
 	}
 }
@@ -42,10 +42,23 @@ type pod struct {
 
 func (b *box) runPod(t testing.TB, d *containerd.Daemon, conf *runtimeapi.PodSandboxConfig) pod {
 	t.Helper()
+	return b.runPodWith(t, d, conf, "")
+}
+
+// runShimPod runs a pod with a shim, in the network of the box.
+func (b *box) runShimPod(t testing.TB, d *containerd.Daemon) pod {
+	t.Helper()
+	conf := b.podConfig("shim")
+	conf.Hostname, conf.Linux.SecurityContext.NamespaceOptions.Network = "", runtimeapi.NamespaceMode_NODE
+	return b.runPodWith(t, d, conf, shimHandler)
+}
+
+func (b *box) runPodWith(t testing.TB, d *containerd.Daemon, conf *runtimeapi.PodSandboxConfig, handler string) pod {
+	t.Helper()
 	if err := os.MkdirAll(conf.LogDirectory, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	resp, err := d.Runtime().RunPodSandbox(testContext(t), &runtimeapi.RunPodSandboxRequest{Config: conf})
+	resp, err := d.Runtime().RunPodSandbox(testContext(t), &runtimeapi.RunPodSandboxRequest{Config: conf, RuntimeHandler: handler})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,26 +68,40 @@ func (b *box) runPod(t testing.TB, d *containerd.Daemon, conf *runtimeapi.PodSan
 // start creates and starts a container with the busybox image.
 func (p pod) start(t testing.TB, d *containerd.Daemon, name string, mounts []*runtimeapi.Mount, command ...string) string {
 	t.Helper()
-	ctx := testContext(t)
-	created, err := d.Runtime().CreateContainer(ctx, &runtimeapi.CreateContainerRequest{
-		PodSandboxId: p.ID,
-		Config: &runtimeapi.ContainerConfig{
-			Metadata: &runtimeapi.ContainerMetadata{Name: name},
-			Image:    &runtimeapi.ImageSpec{Image: busyboxImage},
-			Command:  command,
-			LogPath:  name + ".log",
-			Mounts:   mounts,
-			Linux:    &runtimeapi.LinuxContainerConfig{Resources: &runtimeapi.LinuxContainerResources{OomScoreAdj: 1000, CpuShares: 128}},
+	config := p.containerConfig(name, command...)
+	config.Mounts = mounts
+	return p.mustRun(t, d, config)
+}
+
+func (p pod) containerConfig(name string, command ...string) *runtimeapi.ContainerConfig {
+	return &runtimeapi.ContainerConfig{
+		Metadata: &runtimeapi.ContainerMetadata{Name: name},
+		Image:    &runtimeapi.ImageSpec{Image: busyboxImage},
+		Command:  command,
+		LogPath:  name + ".log",
+		Linux: &runtimeapi.LinuxContainerConfig{
+			Resources:       &runtimeapi.LinuxContainerResources{OomScoreAdj: 1000, CpuShares: 128},
+			SecurityContext: &runtimeapi.LinuxContainerSecurityContext{NamespaceOptions: p.Config.Linux.SecurityContext.NamespaceOptions},
 		},
-		SandboxConfig: p.Config,
-	})
+	}
+}
+
+func (p pod) run(t testing.TB, d *containerd.Daemon, config *runtimeapi.ContainerConfig) (string, error) {
+	ctx := testContext(t)
+	created, err := d.Runtime().CreateContainer(ctx, &runtimeapi.CreateContainerRequest{PodSandboxId: p.ID, Config: config, SandboxConfig: p.Config})
+	if err == nil {
+		_, err = d.Runtime().StartContainer(ctx, &runtimeapi.StartContainerRequest{ContainerId: created.ContainerId})
+	}
+	return created.GetContainerId(), err
+}
+
+func (p pod) mustRun(t testing.TB, d *containerd.Daemon, config *runtimeapi.ContainerConfig) string {
+	t.Helper()
+	id, err := p.run(t, d, config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.Runtime().StartContainer(ctx, &runtimeapi.StartContainerRequest{ContainerId: created.ContainerId}); err != nil {
-		t.Fatal(err)
-	}
-	return created.ContainerId
+	return id
 }
 
 func status(t testing.TB, d *containerd.Daemon, id string) *runtimeapi.ContainerStatus {

@@ -18,7 +18,7 @@ import (
 // configuration. It removes executables of earlier versions that are no longer in use.
 func Prepare(dataDir string, log *slog.Logger) (Config, error) {
 	binDir := filepath.Join(dataDir, "bin")
-	dir, err := payload.Stage(binDir, payload.Runc, payload.Shim, payload.CNI)
+	dir, err := payload.Stage(binDir, payload.Runc, payload.Monitor, payload.Shim, payload.CNI)
 	if err != nil {
 		return Config{}, fmt.Errorf("extract the embedded executables: %w", err)
 	}
@@ -41,11 +41,13 @@ func Prepare(dataDir string, log *slog.Logger) (Config, error) {
 	return Config{
 		Layout:     layout,
 		Runc:       filepath.Join(dir, payload.Runc),
+		Monitor:    filepath.Join(dir, payload.Monitor),
 		Shim:       filepath.Join(dir, payload.Shim),
 		Pause:      PauseImage{Name: pause.Name, Digest: pause.Digest, Archive: pause.Archive},
 		Runtimes:   runtimes,
 		CNIBinDirs: []string{dir, "/opt/cni/bin"},
 		CNIConfDir: CNIConfDir(dataDir),
+		Network:    cni.ConfigFor(dataDir, nil, 0),
 		Registries: registry.On(dataDir),
 		Logger:     log,
 	}, nil

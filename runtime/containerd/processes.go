@@ -14,10 +14,24 @@ import (
 	"time"
 
 	"skiff/internal/process"
+	"skiff/runtime/payload"
 )
 
-// shims returns the PIDs of the shims of the daemon at address. Users' processes can only look like shims.
+// shims returns the PIDs of the shims of the daemon at address.
 func shims(address string) ([]int, error) {
+	return findProcesses(func(cmdline []byte) bool { return isShim(cmdline, address) })
+}
+
+// monitors returns the PIDs of the monitors of a layout's containers.
+func (l Layout) monitors() ([]int, error) {
+	return findProcesses(func(cmdline []byte) bool {
+		args := strings.Split(string(cmdline), "\x00")
+		return len(args) > 1 && filepath.Base(args[0]) == payload.Monitor && strings.HasPrefix(args[1], l.monitoredBundles()+"/")
+	})
+}
+
+// findProcesses returns the PIDs of the box's own processes with a command line. Those of users can have any.
+func findProcesses(match func(cmdline []byte) bool) ([]int, error) {
 	procs, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, err
@@ -29,7 +43,7 @@ func shims(address string) ([]int, error) {
 			continue
 		}
 		cmdline, err := os.ReadFile(filepath.Join("/proc", p.Name(), "cmdline"))
-		if err == nil && isShim(cmdline, address) && process.OfSystem(filepath.Join("/proc", p.Name())) && alive(pid) {
+		if err == nil && match(cmdline) && process.OfSystem(filepath.Join("/proc", p.Name())) && alive(pid) {
 			pids = append(pids, pid)
 		}
 	}

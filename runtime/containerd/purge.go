@@ -43,13 +43,14 @@ type PurgeConfig struct {
 // all other programs that use libcni.
 const CNICache = "/var/lib/cni/results"
 
-// Purge kills all containers and shims of the layout, and removes their mounts, cgroups, links,
+// Purge kills all containers, monitors and shims of the layout, and removes their mounts, cgroups, links,
 // rules and directories. It touches nothing else. No daemon may use the layout. Purge continues
 // after errors, and can be repeated.
 func Purge(ctx context.Context, c PurgeConfig) error {
 	errs := []error{
 		deleteContainers(ctx, c),
 		killShims(ctx, c),
+		killUntilGone(ctx, "monitors", c.monitors),
 		killCgroups(ctx, c.cgroups),
 		unmount(c),
 		removeCgroups(c.cgroups),

@@ -28,7 +28,8 @@ var steps = map[string]func(*testing.T, *box){
 // found holds the results that the first step passes to the second.
 type found struct {
 	Pod, Runs, Ends, IP string
-	EndsPid             int
+	// ShimPod has a shim, and a container like Ends.
+	ShimPod, ShimEnds string
 }
 
 // TestContainersOutliveTheDaemon starts containers, stops the daemon, lets one container exit, and
@@ -40,8 +41,7 @@ func TestContainersOutliveTheDaemon(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the container's end", func() bool {
-		_, err := os.Stat(filepath.Join(b.dataDir, "shared", "ended"))
-		return err == nil
+		return len(glob(t, filepath.Join(b.dataDir, "shared", "ended-*"))) == 2
 	})
 	b.step(t, "again")
 }
@@ -67,9 +67,13 @@ func stepRun(t *testing.T, b *box) {
 	}
 	mounts := []*runtimeapi.Mount{{HostPath: shared, ContainerPath: "/shared"}}
 	runs := p.start(t, d, "runs", nil, "sh", "-c", "echo hello; mkdir -p /var/www; echo served > /var/www/index.html; exec httpd -f -p 8080 -h /var/www")
-	ends := p.start(t, d, "ends", mounts, "sh", "-c", "while ! test -e /shared/go; do sleep 0.05; done; touch /shared/ended; exit 42")
+	const ends = "while ! test -e /shared/go; do sleep 0.05; done; touch /shared/ended-$0; exit 42"
+	withShim := b.runShimPod(t, d)
 
-	f := found{Pod: p.ID, Runs: runs, Ends: ends, IP: podIP(t, d, p.ID)}
+	f := found{
+		Pod: p.ID, Runs: runs, Ends: p.start(t, d, "ends", mounts, "sh", "-c", ends, "monitor"), IP: podIP(t, d, p.ID),
+		ShimPod: withShim.ID, ShimEnds: withShim.start(t, d, "ends", mounts, "sh", "-c", ends, "shim"),
+	}
 	if !strings.HasPrefix(f.IP, "10.88.7.") {
 		t.Errorf("pod has address %q, want one of 10.88.7.0/24", f.IP)
 	}
@@ -83,7 +87,7 @@ func stepRun(t *testing.T, b *box) {
 	if out, code := execIn(t, d, runs, "sh", "-c", "head -c 10000000 /dev/zero; exit 4"); code != 4 || len(out) == 0 || len(out) > 64<<10 {
 		t.Errorf("with too much output, ExecSync returns %d bytes, exit code %d", len(out), code)
 	}
-	testRuncLog(t, b, d, runs)
+	testFailedExec(t, b, d, runs)
 	if out, code := execIn(t, d, runs, "sh", "-c", "sleep 3600 & echo done"); code != 0 || out != "done\n" {
 		t.Errorf("a command that leaves a process behind: %q, exit code %d", out, code)
 	}
@@ -100,20 +104,15 @@ func stepRun(t *testing.T, b *box) {
 	b.save(t, "found", f)
 }
 
-// testRuncLog checks that the log of failed commands does not grow without limit, and that errors still
-// say why a command failed.
-func testRuncLog(t *testing.T, b *box, d *containerd.Daemon, container string) {
+// testFailedExec checks that a command that fails says why, and leaves no files.
+func testFailedExec(t *testing.T, b *box, d *containerd.Daemon, container string) {
 	t.Helper()
-	log := filepath.Join(containerd.LayoutFor(b.dataDir).State, "io.containerd.runtime.v2.task/k8s.io", container, "log.json")
-	if err := os.WriteFile(log, bytes.Repeat([]byte("{}\n"), 100_000), 0o644); err != nil {
-		t.Fatal(err)
-	}
 	_, err := d.Runtime().ExecSync(testContext(t), &runtimeapi.ExecSyncRequest{ContainerId: container, Cmd: []string{"/missing"}})
 	if err == nil || !strings.Contains(err.Error(), `exec: "/missing": stat /missing: no such file or directory`) {
 		t.Errorf("exec of a missing program: %v", err)
 	}
-	if info, err := os.Stat(log); err != nil || info.Size() > 1000 {
-		t.Errorf("log of runc after a failed command: %v, %v", info, err)
+	if left, err := os.ReadDir(filepath.Join(b.bundles(), container, "exec")); err != nil || len(left) > 0 {
+		t.Errorf("files after a failed command: %v, %v", left, err)
 	}
 }
 
@@ -121,9 +120,12 @@ func stepAgain(t *testing.T, b *box) {
 	d := b.daemon(t)
 	var f found
 	b.load(t, "found", &f)
-	if s := status(t, d, f.Ends); s.State != runtimeapi.ContainerState_CONTAINER_EXITED || s.ExitCode != 42 || s.Reason != "Error" {
-		t.Errorf("container that exited without a daemon: %s, exit code %d, reason %q; want exited, 42, Error", s.State, s.ExitCode, s.Reason)
+	for _, id := range []string{f.Ends, f.ShimEnds} {
+		if s := status(t, d, id); s.State != runtimeapi.ContainerState_CONTAINER_EXITED || s.ExitCode != 42 || s.Reason != "Error" {
+			t.Errorf("container that exited without a daemon: %s, exit code %d, reason %q; want exited, 42, Error", s.State, s.ExitCode, s.Reason)
+		}
 	}
+	removePod(t, d, f.ShimPod)
 	if s := status(t, d, f.Runs); s.State != runtimeapi.ContainerState_CONTAINER_RUNNING {
 		t.Errorf("running container is %s", s.State)
 	}

@@ -55,7 +55,11 @@ func (r *runtimeService) RunPodSandbox(ctx context.Context, req *runtimeapi.RunP
 	if err := r.d.pause.wait(ctx); err != nil {
 		return nil, errgrpc.ToGRPC(err)
 	}
-	return call(ctx, &runtimeapi.RunPodSandboxRequest{Config: sanitizeSandbox(req.Config), RuntimeHandler: req.RuntimeHandler}, r.d.services.cri.RunPodSandbox)
+	resp, err := call(ctx, &runtimeapi.RunPodSandboxRequest{Config: sanitizeSandbox(req.Config), RuntimeHandler: req.RuntimeHandler}, r.d.services.cri.RunPodSandbox)
+	if err != nil {
+		r.d.detachOrphans(context.WithoutCancel(ctx))
+	}
+	return resp, err
 }
 
 func (r *runtimeService) StopPodSandbox(ctx context.Context, req *runtimeapi.StopPodSandboxRequest) (*runtimeapi.StopPodSandboxResponse, error) {

@@ -27,7 +27,8 @@ func killRounds(t *testing.T) int {
 }
 
 // TestKilled alternately kills agent and server at random times while pods are created, deleted and
-// rolled out. Afterwards, all desired pods exist, and deleted ones have left nothing on the boxes.
+// rolled out, together with a monitor of each container. Afterwards, all desired pods exist, and deleted
+// ones have left nothing on the boxes.
 func TestKilled(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -44,6 +45,8 @@ func TestKilled(t *testing.T) {
 		moment := time.Duration(rand.Int64N(int64(3 * time.Second)))
 		t.Logf("round %d: kill after %s", round, moment)
 		<-time.After(moment)
+		killOneMonitorEach(c.node)
+		killOneMonitorEach(two)
 		if round%2 == 0 {
 			two.Kill()
 			c.launch(two)
@@ -118,7 +121,7 @@ func (c *cluster) settled(t *testing.T) {
 
 // holds returns an error if a box does not have exactly the resources for a number of pods.
 func holds(h *host.Host, pods int) error {
-	counts := map[string]int{}
+	counts, tasks, monitors := map[string]int{}, 0, 0
 	for _, line := range h.HeldByPods() {
 		switch {
 		case strings.Contains(line, "/k8s.io/."):
@@ -131,11 +134,19 @@ func holds(h *host.Host, pods int) error {
 			counts["addresses"]++
 		case strings.Contains(line, "/netns/") && strings.HasPrefix(line, "mount "):
 			counts["network namespaces"]++
-		case strings.Contains(line, "/s/"):
-			counts["sockets"]++
-		case strings.Contains(line, "containerd-shim"):
-			counts["shims"]++
+		case strings.Contains(line, "/exec/"), strings.HasPrefix(line, "process ") && !strings.Contains(line, monitorName):
+			return fmt.Errorf("a helper is left: %s", line)
+		case strings.HasPrefix(line, "process "):
+			monitors++
+		case strings.HasPrefix(line, "mount ") && strings.HasSuffix(line, "/ipc"):
+			counts["IPC namespaces"]++
+		case strings.Contains(line, "/tasks/") && !strings.HasPrefix(line, "mount "):
+			tasks++
 		}
+	}
+	// Each pod has a sandbox and two containers, with two monitors each unless they were killed.
+	if tasks != 3*pods || monitors > 4*pods {
+		return fmt.Errorf("%d tasks and %d monitors for %d pods:\n%s", tasks, monitors, pods, strings.Join(h.HeldByPods(), "\n"))
 	}
 	for what, n := range counts {
 		if n != pods {

@@ -13,8 +13,8 @@ import (
 	"skiff/test/e2e/host"
 )
 
-// TestRestart stops and kills the server: containers keep running, services keep responding, and
-// the next server takes everything over unchanged.
+// TestRestart stops and kills the server, and a monitor of each container: containers keep running,
+// services keep responding, and the next server takes everything over unchanged.
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	h := host.New(t, host.Config{})
@@ -31,6 +31,7 @@ func TestRestart(t *testing.T) {
 			ends, stays := newMortal(t, h, "ends-"+strings.ToLower(name), "restartPolicy: Never"), newMortal(t, h, "stays-"+strings.ToLower(name), "restartPolicy: Never")
 			before := containers(h, "app!=ends-"+strings.ToLower(name))
 			end()
+			killOneMonitorEach(h)
 			ends.end(t, 7)
 			askFromPod(t, h, address)
 			h.Start()
@@ -42,7 +43,7 @@ func TestRestart(t *testing.T) {
 				t.Errorf("containers before the restart:\n%safter it:\n%s", before, after)
 			}
 			askFromPod(t, h, address)
-			// Shims that were taken over still report when containers exit.
+			// Monitors that were taken over still report when containers exit.
 			stays.end(t, 3)
 			h.Kubectl("wait", "--for=jsonpath={.status.containerStatuses[0].state.terminated.exitCode}=3", "pod/"+stays.name, "--timeout=60s")
 			h.Kubectl("delete", "pod", ends.name, stays.name)

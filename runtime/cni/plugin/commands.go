@@ -14,7 +14,6 @@ import (
 	current "github.com/containernetworking/cni/pkg/types/100"
 
 	"skiff/runtime/cni"
-	"skiff/runtime/cni/antispoof"
 	"skiff/runtime/cni/attach"
 	"skiff/runtime/cni/hostport"
 	"skiff/runtime/cni/ipam"
@@ -69,17 +68,7 @@ func del(args *skel.CmdArgs) error {
 		return ioError(err)
 	}
 	defer store.Close()
-	owner := ipam.Owner{ContainerID: args.ContainerID, IfName: args.IfName}
-	addrs, err := store.AddressesOf(owner)
-	err = errors.Join(err, hostport.New(conf.Table).Delete(hostport.Key(owner.ContainerID, owner.IfName)))
-	_ = hostport.EndFlows(addrs) // not possible on every kernel
-	// Release the address last: it must not be reused while anything still refers to it.
-	return errors.Join(
-		err,
-		attach.Del(conf.Bridge, owner.ContainerID, owner.IfName, addrs),
-		antispoof.New(conf.Bridge).RemovePort(attach.HostLink(owner.ContainerID, owner.IfName)),
-		store.Release(owner),
-	)
+	return cni.Config{Bridge: conf.Bridge, Table: conf.Table}.Detach(store, ipam.Owner{ContainerID: args.ContainerID, IfName: args.IfName})
 }
 
 func check(args *skel.CmdArgs) error {

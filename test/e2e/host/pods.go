@@ -39,6 +39,7 @@ func (h *Host) HeldByPods() []string {
 		filepath.Join(h.DataDir, "pods/*"), filepath.Join(h.DataDir, "logs/pods/*"),
 		filepath.Join(in.RunDir(), "cni/[0-9]*"), filepath.Join(in.RunDir(), "s/*"),
 		filepath.Join(in.RunDir(), "containerd/*/k8s.io/*"), filepath.Join(in.RunDir(), "containerd/*/netns/*"),
+		filepath.Join(in.RunDir(), "containerd/tasks/*"), filepath.Join(in.RunDir(), "containerd/tasks/*/exec/*"),
 		filepath.Join(in.RunDir(), "containerd/*/sandboxes/*"), filepath.Join(h.DataDir, "containerd/*/sandboxes/*"),
 		filepath.Join(h.DataDir, "containerd/*/containers/*"), filepath.Join(h.DataDir, "containerd/*/k8s.io/*"),
 	}

@@ -12,9 +12,11 @@ type Process struct {
 	PID int
 	// Name is the name of the program without its directory.
 	Name string
+	// Args are its arguments.
+	Args []string
 }
 
-// Processes returns all processes that run on the host, including the shims of containers, but
+// Processes returns all processes that run on the host, including the monitors of containers, but
 // without those in the network namespaces of pods.
 func (h *Host) Processes() []Process {
 	h.t.Helper()
@@ -28,8 +30,8 @@ func (h *Host) Processes() []Process {
 		if err != nil {
 			continue // it has exited
 		}
-		program, _, _ := strings.Cut(string(cmdline), "\x00")
-		all = append(all, Process{PID: pid, Name: filepath.Base(program)})
+		args := strings.Split(strings.TrimSuffix(string(cmdline), "\x00"), "\x00")
+		all = append(all, Process{PID: pid, Name: filepath.Base(args[0]), Args: args[1:]})
 	}
 	return all
 }

@@ -1,0 +1,117 @@
+package tasks
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	apievents "github.com/containerd/containerd/api/events"
+	"github.com/containerd/containerd/v2/core/runtime"
+	"github.com/containerd/containerd/v2/pkg/identifiers"
+	"github.com/containerd/errdefs"
+	"github.com/opencontainers/runtime-spec/specs-go"
+)
+
+const processFile = "process.json"
+
+// execProcess is a further process in a container. It is not loaded again after a restart.
+type execProcess struct {
+	*process
+	container *container
+	spec      *specs.Process
+}
+
+// Exec implements runtime.Task.
+func (c *container) Exec(_ context.Context, id string, opts runtime.ExecOpts) (runtime.ExecProcess, error) {
+	if err := identifiers.Validate(id); err != nil {
+		return nil, err
+	}
+	if !usesFIFOs(opts.IO) {
+		return nil, fmt.Errorf("the streams of a process in a pod must be FIFOs: %w", errdefs.ErrNotImplemented)
+	}
+	e := &execProcess{process: newProcess(id, c.bundle.path(execDir, id), &stdio{IO: opts.IO, owner: c.record.Owner}), container: c, spec: &specs.Process{}}
+	if err := json.Unmarshal(opts.Spec.GetValue(), e.spec); err != nil {
+		return nil, fmt.Errorf("read the specification of the process: %w", err)
+	}
+	e.spec.Terminal = opts.IO.Terminal
+
+	c.execMu.Lock()
+	defer c.execMu.Unlock()
+	switch {
+	case !isClosed(c.started) || isClosed(c.exited):
+		return nil, fmt.Errorf("cannot exec in a container that is not running: %w", errdefs.ErrFailedPrecondition)
+	case c.execs[id] != nil:
+		return nil, fmt.Errorf("process %s: %w", id, errdefs.ErrAlreadyExists)
+	case c.execs == nil:
+		c.execs = map[string]*execProcess{}
+	}
+	c.execs[id] = e
+	c.runtime.publish(runtime.TaskExecAddedEventTopic, &apievents.TaskExecAdded{ContainerID: c.id, ExecID: id})
+	return e, nil
+}
+
+// Process implements runtime.Task.
+func (c *container) Process(_ context.Context, id string) (runtime.ExecProcess, error) {
+	c.execMu.Lock()
+	defer c.execMu.Unlock()
+	if e := c.execs[id]; e != nil {
+		return e, nil
+	}
+	return nil, fmt.Errorf("process %s: %w", id, errdefs.ErrNotFound)
+}
+
+// closeExecs forgets the processes of a deleted container. Those that have started end by themselves.
+func (c *container) closeExecs() {
+	c.execMu.Lock()
+	defer c.execMu.Unlock()
+	for _, e := range c.execs {
+		e.abandon()
+	}
+	c.execs = nil
+}
+
+// Start implements runtime.Process.
+func (e *execProcess) Start(ctx context.Context) error {
+	c, path := e.container, filepath.Join(e.dir, processFile)
+	if err := e.prepare(path); err != nil {
+		e.abandon()
+		return err
+	}
+	if err := e.start(ctx, c.runtime, e, "exec", "--process", path, c.id); err != nil {
+		return err
+	}
+	c.runtime.publish(runtime.TaskExecStartedEventTopic, &apievents.TaskExecStarted{ContainerID: c.id, ExecID: e.id, Pid: uint32(e.pid)})
+	return nil
+}
+
+// prepare creates the directory of the process, unless the bundle has been removed.
+func (e *execProcess) prepare(specPath string) error {
+	_ = os.Mkdir(filepath.Dir(e.dir), 0o700) // the next call reports a failure
+	if err := os.Mkdir(e.dir, 0o700); err != nil {
+		return err
+	}
+	return writeJSON(specPath, e.spec)
+}
+
+// undoStart has nothing to do: whatever runc has left ends with the container.
+func (e *execProcess) undoStart() {}
+
+func (e *execProcess) beforeExit(exit runtime.Exit) {
+	e.container.runtime.publishExit(e.container.id, e.id, exit)
+}
+
+// Delete implements runtime.ExecProcess.
+func (e *execProcess) Delete(ctx context.Context) (*runtime.Exit, error) {
+	exit, err := e.end(ctx)
+	if err != nil {
+		return nil, err
+	}
+	e.stdio.close()
+	c := e.container
+	c.execMu.Lock()
+	delete(c.execs, e.id)
+	c.execMu.Unlock()
+	return exit, os.RemoveAll(e.dir)
+}

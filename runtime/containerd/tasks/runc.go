@@ -1,0 +1,53 @@
+package tasks
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+// runcLog is the file in a process's directory to which runc writes its messages.
+const runcLog = "log.json"
+
+// runcArgs returns a command line of runc. The state is where a shim would put it.
+func (r *Runtime) runcArgs(args ...string) []string {
+	return append([]string{r.cfg.Runc, "--root", filepath.Join(r.cfg.RuncRoot, r.cfg.Namespace), "--log-format", "json"}, args...)
+}
+
+// runcEnv is not the environment of skiff, whose NOTIFY_SOCKET runc would pass to the container. runc
+// only lives for milliseconds, in which further threads cost more than they help.
+func runcEnv() []string {
+	return []string{"PATH=" + os.Getenv("PATH"), "GOMAXPROCS=1"}
+}
+
+// runc runs a command of runc that starts no process. stdin may be nil.
+func (r *Runtime) runc(ctx context.Context, stdin io.Reader, args ...string) error {
+	all := r.runcArgs(args...)
+	cmd := exec.CommandContext(ctx, all[0], all[1:]...)
+	cmd.Env, cmd.Stdin = runcEnv(), stdin
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for skiff
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return runcError(args[0], out, err)
+	}
+	return nil
+}
+
+// runcError returns the last error in the log of runc, or else err. People search for this wording,
+// which is containerd's.
+func runcError(command string, log []byte, err error) error {
+	message := err.Error()
+	for line := range bytes.Lines(log) {
+		var entry struct{ Level, Msg string }
+		if json.Unmarshal(line, &entry) == nil && entry.Level == "error" {
+			message = strings.TrimSpace(entry.Msg)
+		}
+	}
+	return fmt.Errorf("OCI runtime %s failed: %s", command, message)
+}
