@@ -116,6 +116,9 @@ const (
 	rollouts   = 2
 )
 
+// maxPods is how many pods a node runs by default.
+const maxPods = 110
+
 // measureNode measures a cluster with one node, and its pods.
 func measureNode(b *testing.B, s *system, t *compare.Table) {
 	h := newHost(b)
@@ -133,19 +136,33 @@ func measureNode(b *testing.B, s *system, t *compare.Table) {
 	}
 	c := connect(b, h, importImage)
 	addIdle(b, h, func(name, unit string, value float64) { add("Idle cluster", name, unit, 0, value) })
+	idle := costOfAll(b, h).anonymous
 	for range podStarts {
 		add("Pods", "created until Ready", "ms", 1, milliseconds(c.startPod(pod("one", obedient))))
 		add("Pods", "deleted until gone", "ms", 1, milliseconds(c.deletePod("one", 1)))
 	}
-	for _, n := range []int{30, 100} {
+	for _, n := range []int{10, 30, 100} {
 		for i := range rollouts {
 			add("Pods", "created until Ready", "ms", n, milliseconds(c.startDeployment("many", int32(n))))
-			if n == 100 && i == 0 {
-				addIdle(b, h, func(name, unit string, value float64) { add("Idle cluster", name, unit, n, value) })
+			if i == 0 {
+				if n == 100 {
+					addIdle(b, h, func(name, unit string, value float64) { add("Idle cluster", name, unit, n, value) })
+				} else {
+					time.Sleep(idleSettle)
+				}
+				all := costOfAll(b, h).anonymous
+				add("Memory of pods", "anonymous, without the pods' own processes", "MiB", n, all)
+				add("Memory of pods", "more than without pods, per pod", "MiB", n, (all-idle)/float64(n))
 			}
 			add("Pods", "deleted until gone", "ms", n, milliseconds(c.deleteDeployment("many")))
 		}
 	}
+	const full = "110 pods on one node"
+	var took time.Duration
+	requests := c.timeRequests(func() { took = c.startDeployment("full", maxPods) })
+	add(full, "created until Ready", "s", maxPods, took.Seconds())
+	add(full, "median request of another client in that time", "ms", maxPods, milliseconds(requests[len(requests)/2]))
+	add(full, "slowest request of another client in that time", "ms", maxPods, milliseconds(requests[len(requests)-1]))
 	s.stop()
 }
 

@@ -3,5 +3,5 @@
 //
 // Each benchmark starts the executable on a separate host, see package host, and reports
 // percentiles in milliseconds. These are not meaningful on a busy machine: compare cpu-ms there,
-// which is the CPU time of the server's process without its shims and containers.
+// which is the CPU time of the server's process without its monitors and containers.
 package bench

@@ -3,6 +3,8 @@ package bench
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -121,6 +123,29 @@ func (c *cluster) startDeployment(name string, replicas int32) time.Duration {
 		return err
 	})
 	return time.Since(begin)
+}
+
+// timeRequests reads an object ten times per second while work runs, and returns the sorted times.
+func (c *cluster) timeRequests(work func()) []time.Duration {
+	c.b.Helper()
+	ctx, cancel := context.WithCancel(c.b.Context())
+	defer cancel()
+	var reader sync.WaitGroup
+	var took []time.Duration
+	reader.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+			begin := time.Now()
+			if _, err := c.client.CoreV1().Namespaces().Get(c.b.Context(), namespace, metav1.GetOptions{}); err != nil {
+				c.b.Error(err)
+			}
+			took = append(took, time.Since(begin))
+		}
+	})
+	work()
+	cancel()
+	reader.Wait()
+	slices.Sort(took)
+	return took
 }
 
 // deleteDeployment deletes the Deployment in the foreground, so that it is removed after its pods.
