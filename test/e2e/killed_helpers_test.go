@@ -1,11 +1,9 @@
 package e2e
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -94,10 +92,5 @@ func TestKilledHelpers(t *testing.T) {
 		t.Error("no helper was killed")
 	}
 	h.Kubectl("delete", "pod", "bystander", "--grace-period=1", "--timeout=120s")
-	eventually(t, "nothing is left of pods", func() error {
-		if held := h.HeldByPods(); len(held) > 0 {
-			return fmt.Errorf("%s", strings.Join(held, "\n"))
-		}
-		return nil
-	})
+	wantNothingHeld(t, h)
 }

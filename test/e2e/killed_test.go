@@ -62,12 +62,7 @@ func TestKilled(t *testing.T) {
 	}
 	c.node.Kubectl("delete", "-f", manifest)
 	for _, h := range []*host.Host{c.node, two} {
-		eventually(t, "nothing is left of pods on "+h.NodeName, func() error {
-			if held := h.HeldByPods(); len(held) > 0 {
-				return fmt.Errorf("%s", strings.Join(held, "\n"))
-			}
-			return nil
-		})
+		wantNothingHeld(t, h)
 	}
 }
 
