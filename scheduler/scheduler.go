@@ -93,6 +93,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	}
 	defer stop()
 	defer s.volumes.stop()
+	defer s.framework.Watch(s.queue.MoveOnEvent)()
 	defer s.binding.Wait()
 	for {
 		pod, err := s.queue.Pop(ctx)

@@ -28,6 +28,7 @@ import (
 	networking "k8s.io/client-go/informers/networking/v1"
 	policy "k8s.io/client-go/informers/policy/v1"
 	rbac "k8s.io/client-go/informers/rbac/v1"
+	resource "k8s.io/client-go/informers/resource/v1"
 	scheduling "k8s.io/client-go/informers/scheduling/v1"
 	storage "k8s.io/client-go/informers/storage/v1"
 	"k8s.io/client-go/kubernetes"
@@ -59,6 +60,8 @@ type Factory interface {
 	CronJobs() batch.CronJobInformer
 	DaemonSets() apps.DaemonSetInformer
 	Deployments() apps.DeploymentInformer
+	DeviceClasses() resource.DeviceClassInformer
+	DeviceTaintRules() resource.DeviceTaintRuleInformer
 	EndpointSlices() discovery.EndpointSliceInformer
 	Endpoints() core.EndpointsInformer
 	FlowSchemas() flowcontrol.FlowSchemaInformer
@@ -80,7 +83,10 @@ type Factory interface {
 	PriorityLevelConfigurations() flowcontrol.PriorityLevelConfigurationInformer
 	ReplicaSets() apps.ReplicaSetInformer
 	ReplicationControllers() core.ReplicationControllerInformer
+	ResourceClaimTemplates() resource.ResourceClaimTemplateInformer
+	ResourceClaims() resource.ResourceClaimInformer
 	ResourceQuotas() core.ResourceQuotaInformer
+	ResourceSlices() resource.ResourceSliceInformer
 	RoleBindings() rbac.RoleBindingInformer
 	Roles() rbac.RoleInformer
 	Secrets() core.SecretInformer

@@ -13,6 +13,7 @@ import (
 	networking "k8s.io/client-go/informers/networking/v1"
 	policy "k8s.io/client-go/informers/policy/v1"
 	rbac "k8s.io/client-go/informers/rbac/v1"
+	resource "k8s.io/client-go/informers/resource/v1"
 	scheduling "k8s.io/client-go/informers/scheduling/v1"
 	storage "k8s.io/client-go/informers/storage/v1"
 )
@@ -63,6 +64,10 @@ func (f *factory) policy() policy.Interface {
 
 func (f *factory) rbac() rbac.Interface {
 	return rbac.New(source{f}, f.options.Namespace, f.tweak)
+}
+
+func (f *factory) resource() resource.Interface {
+	return resource.New(source{f}, f.options.Namespace, f.tweak)
 }
 
 func (f *factory) scheduling() scheduling.Interface {
@@ -163,4 +168,18 @@ func (f *factory) VolumeAttachments() storage.VolumeAttachmentInformer {
 }
 func (f *factory) VolumeAttributesClasses() storage.VolumeAttributesClassInformer {
 	return f.storage().VolumeAttributesClasses()
+}
+
+func (f *factory) DeviceClasses() resource.DeviceClassInformer { return f.resource().DeviceClasses() }
+func (f *factory) DeviceTaintRules() resource.DeviceTaintRuleInformer {
+	return f.resource().DeviceTaintRules()
+}
+func (f *factory) ResourceClaimTemplates() resource.ResourceClaimTemplateInformer {
+	return f.resource().ResourceClaimTemplates()
+}
+func (f *factory) ResourceClaims() resource.ResourceClaimInformer {
+	return f.resource().ResourceClaims()
+}
+func (f *factory) ResourceSlices() resource.ResourceSliceInformer {
+	return f.resource().ResourceSlices()
 }

@@ -30,6 +30,13 @@ const (
 	// CSIChanged means that a CSINode, CSIDriver or CSIStorageCapacity was created or updated, or that a
 	// VolumeAttachment was deleted.
 	CSIChanged
+	// ResourceClaimChanged means that a ResourceClaim was created, updated or deleted.
+	ResourceClaimChanged
+	// DeviceClassChanged means that a DeviceClass was created, updated or deleted.
+	DeviceClassChanged
+	// DevicesChanged means that a ResourceSlice or a DeviceTaintRule changed, or that the scheduler has
+	// given up an allocation. The event has no objects.
+	DevicesChanged
 )
 
 // ClusterEvent is one change in the cluster. Old and New are pointers to the object; Old is nil for an

@@ -191,7 +191,7 @@ func (f *Framework) Filter(ctx context.Context, state *CycleState, pod *PodInfo,
 	return nil
 }
 
-// PostFilter runs the PostFilter plugins until one succeeds.
+// PostFilter runs the PostFilter plugins until one succeeds. Otherwise, it returns the reasons of all.
 func (f *Framework) PostFilter(ctx context.Context, state *CycleState, pod *PodInfo, snapshot *Snapshot, failed map[string]*Status) (string, *Status) {
 	nominated, last := "", NewStatus(Unschedulable)
 	for _, p := range f.postFilter {
@@ -199,7 +199,7 @@ func (f *Framework) PostFilter(ctx context.Context, state *CycleState, pod *PodI
 		if s.IsSuccess() || s.Code == Error {
 			return node, s.withPlugin(p.Name())
 		}
-		nominated, last = node, s.withPlugin(p.Name())
+		nominated, last = node, NewStatus(s.Code, append(last.Reasons, s.Reasons...)...).withPlugin(p.Name())
 	}
 	return nominated, last
 }

@@ -10,6 +10,7 @@ import (
 	"skiff/scheduler/framework"
 	"skiff/scheduler/plugins/defaultbinder"
 	"skiff/scheduler/plugins/defaultpreemption"
+	"skiff/scheduler/plugins/dynamicresources"
 	"skiff/scheduler/plugins/imagelocality"
 	"skiff/scheduler/plugins/interpodaffinity"
 	"skiff/scheduler/plugins/nodeaffinity"
@@ -46,6 +47,7 @@ func Default(client kubernetes.Interface, informers informers.Factory, csi *fram
 		{Plugin: volumezone.New(informers)},
 		{Plugin: podtopologyspread.New(informers), Weight: 2},
 		{Plugin: interpodaffinity.New(informers), Weight: 2},
+		{Plugin: dynamicresources.New(client, informers, recorder), Weight: 2},
 		{Plugin: defaultpreemption.New(client, informers, recorder)},
 		{Plugin: noderesources.BalancedAllocation{}, Weight: 1},
 		{Plugin: imagelocality.Plugin{}, Weight: 1},

@@ -16,6 +16,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
 	"skiff/scheduler/framework"
 )
@@ -130,10 +131,11 @@ func (q *Queue) Set(pod *corev1.Pod) {
 	}
 }
 
-// specChanged reports whether the spec or the labels changed. It ignores the status, which the
-// scheduler itself writes.
+// specChanged reports whether the spec, the labels or the names of resource claims changed. It ignores the
+// rest of the status, which the scheduler itself writes.
 func specChanged(a, b *corev1.Pod) bool {
-	return a.Generation != b.Generation || a.ResourceVersion != b.ResourceVersion && !maps.Equal(a.Labels, b.Labels)
+	return a.Generation != b.Generation || a.ResourceVersion != b.ResourceVersion && !maps.Equal(a.Labels, b.Labels) ||
+		!resourceclaim.PodStatusEqual(a.Status.ResourceClaimStatuses, b.Status.ResourceClaimStatuses)
 }
 
 // enqueue makes a new or gated item active, unless a plugin gates it.

@@ -151,6 +151,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 	}
 	// ev returns a recorder that reports an upstream controller as the event source.
 	ev := func(component string) record.EventRecorder { return d.Events.NewRecorder(component) }
+	devices := newDeviceControllers(d)
 	list := []reconcile.Controller{
 		// Prerequisites of namespaces, nodes and pods.
 		kubernetesservice.New(d.Client, d.Informers, d.APIServer),
@@ -199,6 +200,9 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		persistentvolumeexpander.New(d.Informers, ev("volume_expand")),
 		must(persistentvolumeattachdetach.New(d.Client, d.Informers, ev("attachdetach-controller"), d.Clock, d.StartInformers)),
 
+		// Dynamic resource allocation.
+		devices.placeholder(d.Informers),
+
 		// Services.
 		endpointslice.New(d.Client, d.Informers, ev("endpoint-slice-controller"), d.Logger, d.IsServer),
 		endpointslicemirroring.New(d.Client, d.Informers),
@@ -213,7 +217,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		namespace.New(d.Client, d.Metadata, d.Informers, d.Clock),
 		garbagecollector.New(garbagecollector.Config{
 			Discovery: d.Client.Discovery(), Metadata: d.Metadata, Shared: sharedInformers(d.Informers), Usage: d.CustomResources,
-			DiscoveryChanged: d.DiscoveryChanged, Aggregated: d.IsAggregated,
+			DiscoveryChanged: d.DiscoveryChanged, Aggregated: d.IsAggregated, Seen: devices.seen,
 			Events: ev("garbage-collector-controller"), Clock: d.Clock, Logger: d.Logger,
 		}),
 	}

@@ -64,7 +64,11 @@ func TestLostNode(t *testing.T) {
 func TestIdleGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before := runtime.NumGoroutine()
-		stop := controllertest.Start(t, build)
+		stop := controllertest.Start(t, func(e controllertest.Env) ([]reconcile.Controller, error) {
+			// The limit has no room for informers of these kinds, nor for the garbage collector's watches.
+			e.API.Unserve("resource.k8s.io")
+			return build(e)
+		})
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		idle := runtime.NumGoroutine() - before

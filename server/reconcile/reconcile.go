@@ -72,6 +72,9 @@ type Controller struct {
 	// Start, if not nil, is called after the informers have synced and should run until ctx is
 	// canceled. It is for triggers that Sources cannot express.
 	Start func(ctx context.Context, enqueue Enqueue) error
+	// Lazy, if not nil, makes this a placeholder for controllers that start when they are needed. It
+	// only has a Name and Sources, and any key from them means that they are needed.
+	Lazy *Lazy
 }
 
 // OnSignal returns a Start function that enqueues key for each value from the channel. It returns
@@ -115,6 +118,12 @@ func Run(ctx context.Context, cfg Config, controllers []Controller) error {
 	defer d.unregister()
 	loops := make([]*loop, 0, len(controllers))
 	for _, c := range controllers {
+		if c.Lazy != nil {
+			for _, s := range c.Sources {
+				d.add(s, func(string) { c.Lazy.Need() })
+			}
+			continue
+		}
 		if c.Name == "" || c.Reconciler == nil {
 			return fmt.Errorf("controller %q has no name or no reconciler", c.Name)
 		}
@@ -127,8 +136,12 @@ func Run(ctx context.Context, cfg Config, controllers []Controller) error {
 		cfg.StartInformers(ctx)
 	}
 	var wg sync.WaitGroup
+	var lazy []func() error
 	errs := make([]error, len(loops))
 	for _, c := range controllers {
+		if c.Lazy != nil {
+			lazy = append(lazy, c.Lazy.start(ctx, cfg, cancel))
+		}
 		for _, inf := range c.OwnInformers {
 			wg.Go(func() { inf.RunWithContext(ctx) })
 		}
@@ -144,6 +157,9 @@ func Run(ctx context.Context, cfg Config, controllers []Controller) error {
 	wg.Wait()
 	for _, l := range loops {
 		l.queue.shutDown()
+	}
+	for _, wait := range lazy {
+		errs = append(errs, wait())
 	}
 	return errors.Join(errs...)
 }

@@ -80,7 +80,7 @@ type rule struct {
 
 // leaves are packages that do not depend on any component of Skiff. All packages may import them.
 var leaves = []string{
-	"internal/atomicfile", "internal/configfile", "internal/connlimit", "internal/conntrack", "internal/datadir", "internal/defaults", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/hostnet", "internal/informers", "internal/initsystem", "internal/linger", "internal/memory",
+	"internal/atomicfile", "internal/configfile", "internal/connlimit", "internal/conntrack", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/hostnet", "internal/informers", "internal/initsystem", "internal/linger", "internal/memory",
 	"internal/metric", "internal/mounts", "internal/nearest", "internal/netnstest", "internal/ociruntime", "internal/printable", "internal/process", "internal/quantity", "internal/resourcemetrics", "internal/rmtree", "internal/runstate", "internal/safepath", "internal/seconds", "internal/tlsconfig", "internal/userlimit", "internal/version", "internal/volumeapi", "internal/volumes", "internal/wallclock", "internal/wellknown", "scripts",
 }
 

@@ -18,8 +18,8 @@ type Fit struct{}
 func (Fit) Name() string { return "NodeResourcesFit" }
 
 // Filter implements framework.FilterPlugin.
-func (Fit) Filter(_ context.Context, _ *framework.CycleState, pod *framework.PodInfo, node *framework.NodeInfo) *framework.Status {
-	lacking, unresolvable := insufficientResources(pod, node)
+func (Fit) Filter(_ context.Context, state *framework.CycleState, pod *framework.PodInfo, node *framework.NodeInfo) *framework.Status {
+	lacking, unresolvable := insufficientResources(pod, node, deviceClasses(state, pod))
 	if len(lacking) == 0 {
 		return nil
 	}
@@ -30,9 +30,17 @@ func (Fit) Filter(_ context.Context, _ *framework.CycleState, pod *framework.Pod
 	return framework.NewStatus(code, lacking...)
 }
 
+// deviceClasses returns the pod's resources that DynamicResources can provide.
+func deviceClasses(state *framework.CycleState, pod *framework.PodInfo) framework.DeviceClasses {
+	if len(pod.Requests.Scalar) == 0 {
+		return nil
+	}
+	return framework.Read[framework.DeviceClasses](state, framework.DeviceClassesKey)
+}
+
 // insufficientResources returns the resources that the node lacks. unresolvable reports whether
 // even the empty node would lack them.
-func insufficientResources(pod *framework.PodInfo, node *framework.NodeInfo) (reasons []string, unresolvable bool) {
+func insufficientResources(pod *framework.PodInfo, node *framework.NodeInfo, classes framework.DeviceClasses) (reasons []string, unresolvable bool) {
 	if int64(len(node.Pods))+1 > node.Allocatable.Pods {
 		reasons = append(reasons, "Too many pods")
 	}
@@ -47,7 +55,9 @@ func insufficientResources(pod *framework.PodInfo, node *framework.NodeInfo) (re
 	check("memory", want.Memory, used.Memory, have.Memory)
 	check("ephemeral-storage", want.EphemeralStorage, used.EphemeralStorage, have.EphemeralStorage)
 	for name, amount := range want.Scalar {
-		check(string(name), amount, used.Scalar[name], have.Scalar[name])
+		if !classes.Provide(name, node) {
+			check(string(name), amount, used.Scalar[name], have.Scalar[name])
+		}
 	}
 	return reasons, unresolvable
 }
@@ -81,6 +91,8 @@ func (Fit) IsSchedulableAfter(pod *framework.PodInfo, ev framework.ClusterEvent)
 	switch {
 	case ev.Action&(framework.PodUpdated|framework.PodDeleted|framework.PodScaledDown) != 0:
 		return true
+	case ev.Action&framework.DeviceClassChanged != 0:
+		return len(pod.Requests.Scalar) > 0
 	case ev.Action&(framework.NodeAdded|framework.NodeAllocatableChanged) != 0:
 		node, ok := ev.New.(*corev1.Node)
 		return ok && couldFit(pod, framework.NewResource(node.Status.Allocatable))
@@ -90,6 +102,15 @@ func (Fit) IsSchedulableAfter(pod *framework.PodInfo, ev framework.ClusterEvent)
 
 func couldFit(pod *framework.PodInfo, have framework.Resource) bool {
 	empty := &framework.NodeInfo{Allocatable: have}
-	reasons, _ := insufficientResources(pod, empty)
+	var classes framework.DeviceClasses
+	for name := range pod.Requests.Scalar {
+		if framework.MayBeDevice(name) { // a hint does not know whether there is a class
+			if classes == nil {
+				classes = framework.DeviceClasses{}
+			}
+			classes[name] = "unknown"
+		}
+	}
+	reasons, _ := insufficientResources(pod, empty, classes)
 	return len(reasons) == 0
 }

@@ -4,14 +4,11 @@ package tainteviction
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
@@ -112,7 +109,8 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	if left := at.Sub(r.clock.Now()); left > 0 {
 		return reconcile.Result{RequeueAfter: left}, nil
 	}
-	return reconcile.Result{}, r.evict(ctx, p)
+	r.events.Eventf(p, corev1.EventTypeNormal, "TaintManagerEviction", "Marking for deletion Pod %s/%s", p.Namespace, p.Name)
+	return reconcile.Result{}, pods.Evict(ctx, r.client, p, "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", r.clock.Now())
 }
 
 // evictionTime returns the time when the pod must be evicted. It returns false if the pod tolerates
@@ -154,26 +152,4 @@ func (r *reconciler) evictionTime(p *corev1.Pod, taints []corev1.Taint) (time.Ti
 		}
 	}
 	return first, found
-}
-
-func (r *reconciler) evict(ctx context.Context, p *corev1.Pod) error {
-	now := metav1.NewTime(r.clock.Now())
-	status := map[string]any{"conditions": []corev1.PodCondition{{
-		Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: "DeletionByTaintManager",
-		Message: "Taint manager: deleting due to NoExecute taint", LastTransitionTime: now,
-	}}}
-	if pods.MustFail(p) {
-		status["phase"] = corev1.PodFailed
-	}
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": p.UID}, "status": status})
-	if err != nil {
-		return err
-	}
-	r.events.Eventf(p, corev1.EventTypeNormal, "TaintManagerEviction", "Marking for deletion Pod %s/%s", p.Namespace, p.Name)
-	c := r.client.CoreV1().Pods(p.Namespace)
-	if _, err := c.Patch(ctx, p.Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}, "status"); err != nil && !apierrors.IsNotFound(err) || pods.MustFail(p) {
-		return err
-	}
-	err = c.Delete(ctx, p.Name, *metav1.NewPreconditionDeleteOptions(string(p.UID)))
-	return reconcile.IgnoreGone(err)
 }

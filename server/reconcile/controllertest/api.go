@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"reflect"
 	"slices"
@@ -71,7 +72,7 @@ type API struct {
 var clusterScoped = []string{
 	"Node", "Namespace", "PersistentVolume", "ClusterRole", "ClusterRoleBinding", "CertificateSigningRequest", "ClusterTrustBundle",
 	"PriorityClass", "StorageClass", "ServiceCIDR", "IPAddress", "RuntimeClass", "IngressClass", "VolumeAttachment",
-	"VolumeAttributesClass", "CSIDriver", "CSINode",
+	"VolumeAttributesClass", "CSIDriver", "CSINode", "DeviceClass", "DeviceTaintRule", "ResourceSlice",
 	"FlowSchema", "PriorityLevelConfiguration", "StorageVersionMigration",
 	"MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding",
 }
@@ -81,6 +82,7 @@ var groups = []string{
 	"v1", "apps/v1", "batch/v1", "autoscaling/v2", "discovery.k8s.io/v1", "policy/v1", "coordination.k8s.io/v1",
 	"rbac.authorization.k8s.io/v1", "certificates.k8s.io/v1", "networking.k8s.io/v1", "scheduling.k8s.io/v1", "storage.k8s.io/v1",
 	"flowcontrol.apiserver.k8s.io/v1", "node.k8s.io/v1", "storagemigration.k8s.io/v1", "admissionregistration.k8s.io/v1", "coordination.k8s.io/v1beta1",
+	"resource.k8s.io/v1",
 }
 
 // NewAPI returns an empty API that serves all kinds that controllers use.
@@ -103,6 +105,13 @@ func NewAPI() *API {
 		}
 	}
 	return a
+}
+
+// Unserve removes an API group. It must be called before the controllers start.
+func (a *API) Unserve(group string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.resources, func(gvr schema.GroupVersionResource, _ *resource) bool { return gvr.Group == group })
 }
 
 // Config returns a client configuration for the API.

@@ -1,0 +1,18 @@
+package resourceclaim_test
+
+import (
+	"testing"
+
+	"skiff/server/controllers/resourceclaim"
+	"skiff/server/reconcile"
+	"skiff/server/reconcile/controllertest"
+)
+
+func build(e controllertest.Env) ([]reconcile.Controller, error) {
+	c, err := resourceclaim.New(e.Client, e.Informers, e.Events)
+	return []reconcile.Controller{c}, err
+}
+
+func TestScripts(t *testing.T) { controllertest.Script(t, build) }
+
+func TestFaults(t *testing.T) { controllertest.Faults(t, build, 2, 3) }
