@@ -72,6 +72,9 @@ func (w *worker) syncInit(sandbox string) (initialized bool, start []*corev1.Con
 		switch {
 		case now == nil || now.State == stateCreated:
 			return false, append(start, c)
+		case now.State == stateUnknown:
+			w.killIfNeeded(c, now)
+			return false, start
 		case now.State != stateExited:
 			return false, start
 		case now.ExitCode == 0:

@@ -143,6 +143,11 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 			err = os.WriteFile(filepath.Join(w.m.cfg.Node.PodDir(pod.UID), args[2]), make([]byte, 1<<20), 0o600)
 		}
 		return fail(err)
+	case "losestate": // losestate POD CONTAINER
+		if !w.rt.LoseState("default", args[1], args[2]) {
+			return "no such container\n"
+		}
+		return ""
 	case "killsandbox":
 		w.rt.KillSandbox("default", args[1])
 		return ""

@@ -129,6 +129,9 @@ func (r *Runtime) StopContainer(ctx context.Context, req *runtimeapi.StopContain
 		return &runtimeapi.StopContainerResponse{}, nil
 	}
 	err := r.begin("StopContainer", r.subject(c))
+	if err == nil && c.state == runtimeapi.ContainerState_CONTAINER_UNKNOWN {
+		r.exitLocked(c, c.exitCode, c.reason, "")
+	}
 	state, p := c.state, c.proc
 	r.mu.Unlock()
 	if err != nil || state != running {

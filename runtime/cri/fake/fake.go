@@ -132,13 +132,26 @@ func (r *Runtime) Calls() []string {
 // reason is the reason in the container's status, such as "Error" or "OOMKilled"; "" means the
 // default for the code.
 func (r *Runtime) Exit(namespace, pod, name string, code int32, reason string) bool {
+	return r.withRunning(namespace, pod, name, func(c *container) { r.exitLocked(c, code, reason, "") })
+}
+
+// LoseState makes the state of a running container unknown until it is stopped, as if the runtime had
+// failed to clean up after it. It reports whether there was such a container.
+func (r *Runtime) LoseState(namespace, pod, name string) bool {
+	return r.withRunning(namespace, pod, name, func(c *container) {
+		r.exitLocked(c, 255, "Unknown", "")
+		c.state = runtimeapi.ContainerState_CONTAINER_UNKNOWN
+	})
+}
+
+func (r *Runtime) withRunning(namespace, pod, name string, change func(*container)) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.containers {
 		s := r.sandboxes[c.sandbox]
-		if c.state == runtimeapi.ContainerState_CONTAINER_RUNNING && c.config.Metadata.Name == name &&
+		if c.state == running && c.config.Metadata.Name == name &&
 			s != nil && s.config.Metadata.Name == pod && s.config.Metadata.Namespace == namespace {
-			r.exitLocked(c, code, reason, "")
+			change(c)
 			return true
 		}
 	}
