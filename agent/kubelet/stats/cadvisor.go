@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"strconv"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -38,6 +39,9 @@ type Machine struct {
 	Memory, Swap uint64
 }
 
+// networkPrefix starts the names of the metrics of network interfaces.
+const networkPrefix = "container_network_"
+
 // Cadvisor writes the metrics of containers that dashboards use, with cAdvisor's names, labels and
 // meanings.
 func (c *Collector) Cadvisor(w io.Writer) error {
@@ -54,8 +58,12 @@ func (c *Collector) Cadvisor(w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	var networks []member
 	for i := range pods {
 		members = append(members, c.members(&pods[i])...)
+		if pods[i].sandbox == nil {
+			networks = append(networks, c.networkOf(&pods[i]))
+		}
 	}
 	c.settings.remember(pods)
 	t := &text{Writer: bufio.NewWriterSize(w, 32<<10)}
@@ -64,6 +72,9 @@ func (c *Collector) Cadvisor(w io.Writer) error {
 		t.family(f.name, f.help, f.kind)
 		for i := range members {
 			f.write(t, f.name, &members[i])
+		}
+		for i := 0; i < len(networks) && strings.HasPrefix(f.name, networkPrefix); i++ {
+			f.write(t, f.name, &networks[i])
 		}
 	}
 	for _, f := range diskFamilies {
@@ -126,6 +137,16 @@ func (c *Collector) members(p *podUsage) []member {
 		all = append(all, one.member(one.Container, p.Object, c.inspect(&one.measured, maxChecked)))
 	}
 	return all
+}
+
+// networkOf returns a sandbox without a cgroup, which only has the metrics of the network. It has the
+// labels of a pause container, because dashboards select these. Call it after members.
+func (c *Collector) networkOf(p *podUsage) member {
+	m := member{labels: labels(p.path+"/"+p.Sandbox, Container{ID: p.Sandbox, Image: c.SandboxImage}, p.Object), at: milliseconds(p.usage.At)}
+	if len(p.containers) > 0 {
+		m.links = links(p.containers[0].processes.first)
+	}
+	return m
 }
 
 func (u *measured) member(c Container, p *corev1.Pod, processes *processStats) member {

@@ -49,10 +49,14 @@ func links(process string) []link {
 	return all
 }
 
-// podLinks returns the interfaces in the network namespace of a pod's sandbox.
+// podLinks returns the interfaces in the network namespace of a pod, as its pause container sees them,
+// or its first container if it has none.
 func (c *Collector) podLinks(p *podUsage) []link {
-	if p.sandbox == nil {
-		return nil
+	switch {
+	case p.sandbox != nil:
+		return links(c.inspect(&p.sandbox.measured, maxChecked).first)
+	case len(p.containers) > 0:
+		return links(c.inspect(&p.containers[0].measured, maxChecked).first)
 	}
-	return links(c.inspect(&p.sandbox.measured, maxChecked).first)
+	return nil
 }

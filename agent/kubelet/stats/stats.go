@@ -87,7 +87,7 @@ type measured struct {
 type podUsage struct {
 	Pod
 	measured
-	// sandbox is only known if all was read.
+	// sandbox is only known if all was read, and if it has a cgroup.
 	sandbox    *containerUsage
 	containers []containerUsage
 }

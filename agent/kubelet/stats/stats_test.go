@@ -192,6 +192,30 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
+// TestSandboxWithoutCgroup checks that a pod without a pause container has the metrics of its network.
+func TestSandboxWithoutCgroup(t *testing.T) {
+	own := links("self")
+	if len(own) == 0 {
+		t.Skip("needs a network interface")
+	}
+	b := newBox(t)
+	if err := os.RemoveAll(filepath.Join(b.root, "kubepods/besteffort/podu1/s1")); err != nil {
+		t.Fatal(err)
+	}
+	b.write("kubepods/besteffort/podu1/c1/cgroup.procs", "self")
+	var out strings.Builder
+	if err := b.Cadvisor(&out); err != nil {
+		t.Fatal(err)
+	}
+	const sandbox = `{container="",id="/kubepods/besteffort/podu1/s1",image="pause",name="s1",namespace="ns",pod="web"`
+	if want := "container_network_receive_bytes_total" + sandbox + `,interface="` + own[0].name + `"} `; !strings.Contains(out.String(), want) {
+		t.Errorf("%s is missing in:\n%s", want, &out)
+	}
+	if strings.Contains(out.String(), "container_memory_cache"+sandbox) {
+		t.Error("a sandbox without a cgroup has a memory usage")
+	}
+}
+
 // TestUnchangedPod checks that the containers of a pod are only read again after something has changed in the pod.
 func TestUnchangedPod(t *testing.T) {
 	b := newBox(t)

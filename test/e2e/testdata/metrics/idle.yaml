@@ -4,6 +4,7 @@ kind: Pod
 metadata: {name: idle}
 spec:
   terminationGracePeriodSeconds: 0
+  shareProcessNamespace: true # for a pause container, without which upstream finds no network
   containers:
   - name: limited
     image: skiff.test/box:v1
