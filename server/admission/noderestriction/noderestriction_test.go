@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -366,6 +367,22 @@ func TestMirrorPodsAreCounted(t *testing.T) {
 		}
 		at.Check(t, strconv.Itoa(n), p.Admit(t.Context(), at.Write(admission.Create, "pods", mirror(), nil, at.Node("box"))), want)
 	}
+}
+
+func TestSlicesAreCounted(t *testing.T) {
+	p := newPlugin(t)
+	slice := &resourcev1.ResourceSlice{Spec: resourcev1.ResourceSliceSpec{NodeName: new("box")}}
+	admit := func() error {
+		return p.Admit(t.Context(), at.Write(admission.Create, "resourceslices.resource.k8s.io", slice, nil, at.Node("box")))
+	}
+	for i := range maxSlices {
+		slice.Name = fmt.Sprint(i)
+		at.Check(t, slice.Name, admit(), "")
+		if _, err := p.Client.ResourceV1().ResourceSlices().Create(t.Context(), slice, metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	at.Check(t, "one more", admit(), `node "box" already has 128 resource slices, and cannot create more`)
 }
 
 func TestClaimBeyondProgress(t *testing.T) {

@@ -69,7 +69,7 @@ func (p *Plugin) csiNodes(_ context.Context, w write) error {
 
 // resourceSlices checks the content, which the authorizer does not see. It also checks deletions,
 // because of deletecollection.
-func (p *Plugin) resourceSlices(_ context.Context, w write) error {
+func (p *Plugin) resourceSlices(ctx context.Context, w write) error {
 	obj, verb := w.Object, "create"
 	switch w.Operation {
 	case admission.Create:
@@ -84,6 +84,9 @@ func (p *Plugin) resourceSlices(_ context.Context, w write) error {
 	}
 	if slice.Spec.NodeName == nil || *slice.Spec.NodeName != w.node {
 		return w.refuse("can only %s ResourceSlice with the same NodeName as the requesting node", verb)
+	}
+	if w.Operation == admission.Create {
+		return p.countSlices(ctx, w)
 	}
 	return nil
 }

@@ -1,9 +1,12 @@
 package noderestriction
 
 import (
+	"context"
+
 	corev1 "k8s.io/api/core/v1"
 	resourcev1 "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 
 	"skiff/server/admission"
@@ -19,6 +22,9 @@ const (
 	// maxMirrors is the maximum number of mirror pods per node, the same as upstream's default for
 	// all pods.
 	maxMirrors = 110
+	// maxSlices is the maximum number of resource slices up to which a node can create more. Drivers
+	// usually write them with service accounts, which have no limit.
+	maxSlices = 128
 )
 
 // sized is an object that returns the length of its protobuf encoding.
@@ -86,6 +92,19 @@ func (p *Plugin) countMirrors(w write) error {
 	}
 	if n >= maxMirrors {
 		return w.refuse("node %q already has %d mirror pods, which is the maximum", w.node, n)
+	}
+	return nil
+}
+
+// countSlices returns an error if the node already has the maximum number of resource slices.
+func (p *Plugin) countSlices(ctx context.Context, w write) error {
+	own := fields.OneTermEqualSelector(resourcev1.ResourceSliceSelectorNodeName, w.node)
+	list, err := p.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: own.String()})
+	if err != nil {
+		return err
+	}
+	if n := len(list.Items); n >= maxSlices {
+		return w.refuse("node %q already has %d resource slices, and cannot create more", w.node, n)
 	}
 	return nil
 }
