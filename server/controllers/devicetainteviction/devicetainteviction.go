@@ -19,6 +19,7 @@ import (
 	resourcelisters "k8s.io/client-go/listers/resource/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/clock"
 
 	"skiff/internal/informers"
@@ -117,8 +118,12 @@ func enqueueConsumers(claims []*resourcev1.ResourceClaim, enqueue func(string)) 
 }
 
 func (r *reconciler) onPod(old, new *corev1.Pod, enqueue func(string)) {
-	if new == nil {
+	switch {
+	case new == nil:
 		new = old
+	case old != nil && old.UID == new.UID && old.Spec.NodeName == new.Spec.NodeName && pods.IsActive(old) == pods.IsActive(new) &&
+		resourceclaim.PodStatusEqual(old.Status.ResourceClaimStatuses, new.Status.ResourceClaimStatuses):
+		return
 	}
 	if len(new.Spec.ResourceClaims) > 0 || new.Status.ExtendedResourceClaimStatus != nil {
 		enqueue(reconcile.Key(new))
