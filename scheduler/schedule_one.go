@@ -69,6 +69,7 @@ var errNoNodes = &fitError{rejectedBy: map[string]bool{"": true}}
 // schedulePod returns the best node for the pod. The error is a *fitError if there is none.
 func (s *Scheduler) schedulePod(ctx context.Context, state *framework.CycleState, pod *framework.PodInfo) (string, error) {
 	snapshot := s.nominator.addNominatedPods(s.cache.Snapshot(), pod)
+	defer s.cache.Release()
 	if len(snapshot.Nodes) == 0 {
 		return "", errNoNodes
 	}
@@ -102,7 +103,7 @@ func (s *Scheduler) findNodesThatFitPod(ctx context.Context, state *framework.Cy
 		s.framework.Filter(ctx, state, pod, own).IsSuccess() {
 		return []*framework.NodeInfo{own}, nil // preemption made room for this pod
 	}
-	found, failed, err := s.findNodesThatPassFilters(ctx, state, pod, s.candidates(snapshot, only))
+	found, failed, err := s.findNodesThatPassFilters(ctx, state, pod, snapshot, s.candidates(snapshot, only))
 	if err != nil || len(found) > 0 {
 		return found, err
 	}
@@ -155,28 +156,16 @@ func (s *Scheduler) candidates(snapshot *framework.Snapshot, only map[string]boo
 
 // findNodesThatPassFilters filters nodes until it has found enough feasible ones. It starts where
 // the previous search ended.
-func (s *Scheduler) findNodesThatPassFilters(ctx context.Context, state *framework.CycleState, pod *framework.PodInfo, nodes []*framework.NodeInfo) (found []*framework.NodeInfo, failed map[string]*framework.Status, err error) {
-	enough := numFeasibleNodesToFind(len(nodes))
-	for i := range nodes {
-		node := nodes[(s.nextStartNodeIndex+i)%len(nodes)]
-		status := s.framework.Filter(ctx, state, pod, node)
-		switch {
-		case status.IsSuccess():
-			found = append(found, node)
-		case status.IsRejected():
-			if failed == nil {
-				failed = map[string]*framework.Status{}
-			}
-			failed[node.Node.Name] = status
-		default:
-			return nil, nil, statusError(status)
-		}
-		if len(found) == enough {
-			s.nextStartNodeIndex = (s.nextStartNodeIndex + i + 1) % len(nodes)
-			break
-		}
+func (s *Scheduler) findNodesThatPassFilters(ctx context.Context, state *framework.CycleState, pod *framework.PodInfo, snapshot *framework.Snapshot, nodes []*framework.NodeInfo) (found []*framework.NodeInfo, failed map[string]*framework.Status, err error) {
+	search := framework.Search{Nodes: nodes, Start: s.nextStartNodeIndex, Enough: numFeasibleNodesToFind(len(nodes))}
+	result, status := s.framework.FindFeasible(ctx, state, pod, snapshot, search)
+	if !status.IsSuccess() {
+		return nil, nil, statusError(status)
 	}
-	return found, failed, nil
+	if result.Checked < len(nodes) {
+		s.nextStartNodeIndex = (s.nextStartNodeIndex + result.Checked) % len(nodes)
+	}
+	return result.Feasible, result.Failed, nil
 }
 
 const (
@@ -197,17 +186,15 @@ func numFeasibleNodesToFind(all int) int {
 
 // selectHost returns a random node among those with the highest score.
 func selectHost(nodes []*framework.NodeInfo, scores []int64) string {
-	chosen, ties := 0, 1
-	for i := 1; i < len(nodes); i++ {
-		switch {
-		case scores[i] > scores[chosen]:
-			chosen, ties = i, 1
-		case scores[i] == scores[chosen]:
+	best, ties := slices.Max(scores), 0
+	for _, score := range scores {
+		if score == best {
 			ties++
-			if rand.IntN(ties) == 0 {
-				chosen = i
-			}
 		}
+	}
+	chosen := -1
+	for skip := rand.IntN(ties); skip >= 0; skip-- {
+		chosen += 1 + slices.Index(scores[chosen+1:], best)
 	}
 	return nodes[chosen].Node.Name
 }

@@ -27,8 +27,9 @@ import (
 // Name is the name of the default scheduler.
 const Name = corev1.DefaultSchedulerName
 
-// maxBinding is the maximum number of concurrent bindings.
-const maxBinding = 16
+// maxBinding is the maximum number of concurrent bindings. Those that wait for the store at the same
+// time share a write to the disk.
+const maxBinding = 64
 
 // Recorder records events about pods.
 type Recorder interface {

@@ -25,6 +25,8 @@ type Cache struct {
 	images map[string]int
 
 	last *framework.Snapshot
+	// released means that nobody uses last any more.
+	released bool
 	// changed contains the nodes that changed since the last snapshot.
 	changed       map[string]bool
 	namesChanged  bool
@@ -155,7 +157,8 @@ func (c *Cache) remove(pod *corev1.Pod) {
 	c.dropIfEmpty(p.node)
 }
 
-// Snapshot returns the existing nodes with their pods. The snapshot is immutable.
+// Snapshot returns the existing nodes with their pods. The snapshot does not change until Release
+// is called.
 func (c *Cache) Snapshot() *framework.Snapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,12 +169,22 @@ func (c *Cache) Snapshot() *framework.Snapshot {
 	switch {
 	case c.namesChanged:
 		c.last = framework.NewSnapshot(c.sorted(), images)
+	case len(c.changed) > 0 && c.released:
+		c.last.Update(c.updated(), images)
 	case len(c.changed) > 0:
 		c.last = c.last.With(c.updated(), images)
 	}
-	clear(c.changed)
-	c.namesChanged, c.imagesChanged = false, false
+	c.changed = map[string]bool{} // a cleared map would be as slow as it was at its largest
+	c.namesChanged, c.imagesChanged, c.released = false, false, false
 	return c.last
+}
+
+// Release declares that no snapshot is in use any more. Then the next one takes over the list of
+// nodes instead of copying it. NodeInfos never change.
+func (c *Cache) Release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.released = true
 }
 
 func (c *Cache) sorted() []*framework.NodeInfo {

@@ -159,3 +159,21 @@ func summary(s *framework.Snapshot) map[string]string {
 	}
 	return m
 }
+
+func TestReleaseAppliesToOneSnapshot(t *testing.T) {
+	c := New()
+	c.SetNode(node("n1"))
+	first := c.Snapshot()
+	empty := first.Node("n1")
+	c.Release()
+	c.SetPod(pod("a", "n1"))
+	second := c.Snapshot()
+	if &second.Nodes[0] != &first.Nodes[0] {
+		t.Error("the list of a released snapshot was copied")
+	}
+	c.SetPod(pod("b", "n1"))
+	c.Snapshot()
+	if len(empty.Pods) != 0 || len(second.Node("n1").Pods) != 1 {
+		t.Errorf("%d pods in the first NodeInfo and %d in the second snapshot, want 0 and 1", len(empty.Pods), len(second.Node("n1").Pods))
+	}
+}

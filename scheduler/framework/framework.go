@@ -3,7 +3,9 @@ package framework
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
+	"weak"
 
 	corev1 "k8s.io/api/core/v1"
 )
@@ -15,8 +17,8 @@ type Weighted struct {
 	Weight int64
 }
 
-// Framework runs a list of plugins. It keeps no state between cycles and is safe for concurrent
-// use.
+// Framework runs a list of plugins. The steps from PreFilter to Score must run for one pod at a time;
+// the others are safe for concurrent use.
 type Framework struct {
 	list []Weighted
 
@@ -35,11 +37,21 @@ type Framework struct {
 	postBind   []PostBindPlugin
 	observers  []ObserverPlugin
 	hints      map[string]QueueingHintPlugin
+
+	signers []SignPlugin
+	// signedFilter is the number of SignPlugins with which filter begins. Later ones are not reused,
+	// because the first rejection counts.
+	signedFilter int
+	// batch is weak, so that an idle scheduler does not keep outdated nodes and pods in memory.
+	batch weak.Pointer[batch]
+	// totals and scores are buffers for Score.
+	totals, scores []int64
 }
 
 type scorer struct {
 	ScorePlugin
 	weight int64
+	signed bool
 }
 
 // New groups the plugins by extension point and keeps their order. It returns an error unless there
@@ -54,7 +66,7 @@ func New(list []Weighted) (*Framework, error) {
 			f.queueSort = sort
 		}
 		if p, ok := w.Plugin.(ScorePlugin); ok {
-			f.score = append(f.score, scorer{p, w.Weight})
+			f.score = append(f.score, scorer{p, w.Weight, isSigned(p)})
 		}
 		if p, ok := w.Plugin.(QueueingHintPlugin); ok {
 			f.hints[p.Name()] = p
@@ -72,6 +84,10 @@ func New(list []Weighted) (*Framework, error) {
 	f.bind = plugins[BindPlugin](list)
 	f.postBind = plugins[PostBindPlugin](list)
 	f.observers = plugins[ObserverPlugin](list)
+	f.signers = plugins[SignPlugin](list)
+	for f.signedFilter < len(f.filter) && isSigned(f.filter[f.signedFilter]) {
+		f.signedFilter++
+	}
 	if f.queueSort == nil || len(f.bind) == 0 {
 		return nil, fmt.Errorf("scheduler plugins: expected one QueueSort plugin and at least one Bind plugin")
 	}
@@ -141,7 +157,7 @@ func (f *Framework) PreFilter(ctx context.Context, state *CycleState, pod *PodIn
 	for _, p := range f.preFilter {
 		names, s := p.PreFilter(ctx, state, pod, snapshot)
 		if s.IsSkip() {
-			state.skipFilter[p.Name()] = true
+			state.skipFilter = append(state.skipFilter, p.Name())
 			continue
 		}
 		if !s.IsSuccess() {
@@ -156,7 +172,7 @@ func (f *Framework) PreFilter(ctx context.Context, state *CycleState, pod *PodIn
 // (-1).
 func (f *Framework) UpdatePod(state *CycleState, pod, other *PodInfo, node *corev1.Node, by int) {
 	for _, p := range f.extensions {
-		if !state.skipFilter[p.Name()] {
+		if !slices.Contains(state.skipFilter, p.Name()) {
 			p.UpdatePod(state, pod, other, node, by)
 		}
 	}
@@ -180,10 +196,14 @@ func intersect(a, b map[string]bool) map[string]bool {
 
 // Filter runs the Filter plugins for one node until one rejects it.
 func (f *Framework) Filter(ctx context.Context, state *CycleState, pod *PodInfo, node *NodeInfo) *Status {
-	for _, p := range f.filter {
-		if state.skipFilter[p.Name()] {
-			continue
-		}
+	if state.filter == nil {
+		state.filter = state.filters(f.filter)
+	}
+	return runFilters(ctx, state.filter, state, pod, node)
+}
+
+func runFilters(ctx context.Context, filters []FilterPlugin, state *CycleState, pod *PodInfo, node *NodeInfo) *Status {
+	for _, p := range filters {
 		if s := p.Filter(ctx, state, pod, node); !s.IsSuccess() {
 			return s.withPlugin(p.Name())
 		}
@@ -205,23 +225,34 @@ func (f *Framework) PostFilter(ctx context.Context, state *CycleState, pod *PodI
 }
 
 // Score runs PreScore, Score and NormalizeScore for the feasible nodes and returns the weighted sum
-// for each node.
+// for each node. The sums are valid until the next call.
 func (f *Framework) Score(ctx context.Context, state *CycleState, pod *PodInfo, snapshot *Snapshot, nodes []*NodeInfo) ([]int64, *Status) {
 	for _, p := range f.preScore {
 		s := p.PreScore(ctx, state, pod, snapshot, nodes)
 		if s.IsSkip() {
-			state.skipScore[p.Name()] = true
+			state.skipScore = append(state.skipScore, p.Name())
 		} else if !s.IsSuccess() {
 			return nil, s.withPlugin(p.Name())
 		}
 	}
-	totals := make([]int64, len(nodes))
-	scores := make([]int64, len(nodes))
-	for _, p := range f.score {
-		if state.skipScore[p.Name()] {
+	totals, scores := slices.Grow(f.totals[:0], len(nodes))[:len(nodes)], slices.Grow(f.scores[:0], len(nodes))[:len(nodes)]
+	f.totals, f.scores = totals, scores
+	clear(totals)
+	reuse := state.batch != nil && slices.Equal(state.batch.feasible, nodes)
+	for column, p := range f.score {
+		if slices.Contains(state.skipScore, p.Name()) {
 			continue
 		}
-		if s := scoreNodes(ctx, p.ScorePlugin, state, pod, nodes, scores); !s.IsSuccess() {
+		var s *Status
+		if reuse && p.signed {
+			s = state.batch.score(ctx, p.ScorePlugin, column, len(f.score), state, pod, scores)
+		} else {
+			s = scoreNodes(ctx, p.ScorePlugin, state, pod, nodes, scores)
+		}
+		if n, ok := p.ScorePlugin.(NormalizeScorePlugin); ok && s.IsSuccess() {
+			s = n.NormalizeScore(ctx, state, pod, scores)
+		}
+		if !s.IsSuccess() {
 			return nil, s.withPlugin(p.Name())
 		}
 		for i, score := range scores {
@@ -238,9 +269,6 @@ func scoreNodes(ctx context.Context, p ScorePlugin, state *CycleState, pod *PodI
 			return s
 		}
 		scores[i] = score
-	}
-	if n, ok := p.(NormalizeScorePlugin); ok {
-		return n.NormalizeScore(ctx, state, pod, scores)
 	}
 	return nil
 }

@@ -85,7 +85,8 @@ func (n *NodeInfo) Clone() *NodeInfo {
 	return &c
 }
 
-// Snapshot is an immutable view of the cluster for one scheduling cycle.
+// Snapshot is a view of the cluster that does not change during a scheduling cycle. Plugins may keep
+// its NodeInfos, but not the Snapshot or its lists, after Score.
 type Snapshot struct {
 	// Nodes is sorted by name.
 	Nodes []*NodeInfo
@@ -99,13 +100,6 @@ type Snapshot struct {
 // NewSnapshot returns a Snapshot of nodes, which must be sorted by name.
 func NewSnapshot(nodes []*NodeInfo, images map[string]int) *Snapshot {
 	s := &Snapshot{Nodes: nodes, ImageNodes: images}
-	s.index()
-	return s
-}
-
-// index computes NodesWithAffinity and NodesWithRequiredAntiAffinity.
-func (s *Snapshot) index() {
-	s.NodesWithAffinity, s.NodesWithRequiredAntiAffinity = nil, nil
 	for _, n := range s.Nodes {
 		if len(n.PodsWithAffinity) > 0 {
 			s.NodesWithAffinity = append(s.NodesWithAffinity, n)
@@ -114,33 +108,50 @@ func (s *Snapshot) index() {
 			s.NodesWithRequiredAntiAffinity = append(s.NodesWithRequiredAntiAffinity, n)
 		}
 	}
+	return s
 }
 
 // With returns a copy of the snapshot in which the changed nodes replace those of the same names.
 // All of them must exist in s.
 func (s *Snapshot) With(changed []*NodeInfo, images map[string]int) *Snapshot {
 	next := *s
-	next.Nodes, next.ImageNodes = slices.Clone(s.Nodes), images
-	affinity := false
-	for _, n := range changed {
-		i, _ := s.find(n.Node.Name)
-		affinity = affinity || len(n.PodsWithAffinity) > 0 || len(s.Nodes[i].PodsWithAffinity) > 0
-		next.Nodes[i] = n
-	}
-	if affinity {
-		next.index()
-	}
+	next.Nodes, next.NodesWithAffinity = slices.Clone(s.Nodes), slices.Clone(s.NodesWithAffinity)
+	next.NodesWithRequiredAntiAffinity = slices.Clone(s.NodesWithRequiredAntiAffinity)
+	next.Update(changed, images)
 	return &next
+}
+
+// Update is like With, but modifies s.
+func (s *Snapshot) Update(changed []*NodeInfo, images map[string]int) {
+	s.ImageNodes = images
+	for _, n := range changed {
+		s.Nodes = replaceNode(s.Nodes, n, true)
+		s.NodesWithAffinity = replaceNode(s.NodesWithAffinity, n, len(n.PodsWithAffinity) > 0)
+		s.NodesWithRequiredAntiAffinity = replaceNode(s.NodesWithRequiredAntiAffinity, n, len(n.PodsWithRequiredAntiAffinity) > 0)
+	}
+}
+
+// replaceNode removes the node with n's name from a sorted list, and inserts n if it belongs there.
+func replaceNode(nodes []*NodeInfo, n *NodeInfo, belongs bool) []*NodeInfo {
+	switch i, found := findNode(nodes, n.Node.Name); {
+	case found && belongs:
+		nodes[i] = n
+	case found:
+		return slices.Delete(nodes, i, i+1)
+	case belongs:
+		return slices.Insert(nodes, i, n)
+	}
+	return nodes
 }
 
 // Node returns the node with this name, or nil if there is none.
 func (s *Snapshot) Node(name string) *NodeInfo {
-	if i, ok := s.find(name); ok {
+	if i, ok := findNode(s.Nodes, name); ok {
 		return s.Nodes[i]
 	}
 	return nil
 }
 
-func (s *Snapshot) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(s.Nodes, name, func(n *NodeInfo, name string) int { return strings.Compare(n.Node.Name, name) })
+func findNode(nodes []*NodeInfo, name string) (int, bool) {
+	return slices.BinarySearchFunc(nodes, name, func(n *NodeInfo, name string) int { return strings.Compare(n.Node.Name, name) })
 }

@@ -8,7 +8,7 @@
 //	PreBind → Bind → PostBind                         bind the pod, in the background
 //
 // Plugins decide from an immutable Snapshot of the cluster and keep per-pod data in the cycle's
-// CycleState. See KEP-624.
+// CycleState. See KEP-624. They can save work between cycles with SignPlugin and Sums.
 package framework
 
 import (

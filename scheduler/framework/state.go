@@ -1,16 +1,27 @@
 package framework
 
+import "slices"
+
 // CycleState stores the plugins' data for one pod during one cycle. It is not safe for concurrent
 // use.
 type CycleState struct {
 	values map[string]any
 	// skipFilter and skipScore contain the names of plugins that returned Skip.
-	skipFilter, skipScore map[string]bool
+	skipFilter, skipScore []string
+	// filter caches the plugins that Framework.Filter runs.
+	filter []FilterPlugin
+	// batch is set by FindFeasible.
+	batch *batch
 }
 
 // NewCycleState returns an empty CycleState.
 func NewCycleState() *CycleState {
-	return &CycleState{values: map[string]any{}, skipFilter: map[string]bool{}, skipScore: map[string]bool{}}
+	return &CycleState{values: map[string]any{}}
+}
+
+// filters returns the plugins that have not returned Skip.
+func (c *CycleState) filters(all []FilterPlugin) []FilterPlugin {
+	return slices.DeleteFunc(slices.Clone(all), func(p FilterPlugin) bool { return slices.Contains(c.skipFilter, p.Name()) })
 }
 
 // StateData is a value that changes after PreFilter; see PreFilterExtensions.

@@ -37,6 +37,12 @@ type Status struct {
 // NewStatus returns a Status with the given reasons.
 func NewStatus(code Code, reasons ...string) *Status { return &Status{Code: code, Reasons: reasons} }
 
+// NewRejection returns a Status that a plugin can return for any number of nodes and pods, because
+// the framework has nothing to add to it.
+func NewRejection(plugin string, code Code, reason string) *Status {
+	return &Status{Code: code, Reasons: []string{reason}, Plugin: plugin}
+}
+
 // AsStatus returns an Error status for err, or nil if err is nil.
 func AsStatus(err error) *Status {
 	if err == nil {

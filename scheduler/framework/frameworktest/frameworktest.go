@@ -102,6 +102,7 @@ func Filter(t testing.TB, p Filtering, pod *corev1.Pod, snapshot *framework.Snap
 // new PreFilter.
 func checkUpdates(t testing.TB, e framework.PreFilterExtensions, p framework.FilterPlugin, state *framework.CycleState, pod *framework.PodInfo, snapshot *framework.Snapshot) {
 	t.Helper()
+	state = state.Clone() // the original is valid only until the next PreFilter
 	for _, node := range snapshot.Nodes {
 		for _, other := range node.Pods {
 			emptier := node.Clone()

@@ -32,6 +32,11 @@ type images struct {
 
 // PreScore implements framework.PreScorePlugin.
 func (Plugin) PreScore(_ context.Context, state *framework.CycleState, pod *framework.PodInfo, snapshot *framework.Snapshot, _ []*framework.NodeInfo) *framework.Status {
+	state.Write(name, imagesOf(pod, snapshot))
+	return nil
+}
+
+func imagesOf(pod *framework.PodInfo, snapshot *framework.Snapshot) *images {
 	var list images
 	add := func(image string) {
 		image = normalized(image)
@@ -50,8 +55,12 @@ func (Plugin) PreScore(_ context.Context, state *framework.CycleState, pod *fram
 			add(image.Reference)
 		}
 	}
-	state.Write(name, &list)
-	return nil
+	return &list
+}
+
+// Sign implements framework.SignPlugin.
+func (Plugin) Sign(_ *framework.CycleState, pod *framework.PodInfo, snapshot *framework.Snapshot) any {
+	return imagesOf(pod, snapshot)
 }
 
 // Score implements framework.ScorePlugin.

@@ -2,7 +2,6 @@ package interpodaffinity
 
 import (
 	"context"
-	"maps"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -19,32 +18,42 @@ const (
 
 const filterKey = name + "/filter"
 
-// topologyPair identifies the topology domain of all nodes with this label.
-type topologyPair struct{ key, value string }
+var (
+	rejectAffinity     = framework.NewRejection(name, framework.UnschedulableAndUnresolvable, reasonAffinity)
+	rejectAntiAffinity = framework.NewRejection(name, framework.Unschedulable, reasonAntiAffinity)
+	rejectExisting     = framework.NewRejection(name, framework.Unschedulable, reasonExisting)
+)
 
-// topologyPairs counts matches by topology domain. It contains only domains with matches.
-type topologyPairs map[topologyPair]int
+// matchingPods counts the existing pods that match all of a pod's affinity terms, and those that
+// match an anti-affinity term.
+type matchingPods struct{ affinity, antiAffinity topologySums }
 
-func (t topologyPairs) add(node *corev1.Node, key string, by int) {
-	value, ok := node.Labels[key]
-	if !ok {
-		return
+func (m *matchingPods) add(terms *ownTerms, other *corev1.Pod, node *corev1.Node, by int) {
+	if matchesAll(terms.affinity, other) {
+		for i := range terms.affinity {
+			m.affinity.add(node, terms.affinity[i].TopologyKey, int64(by))
+		}
 	}
-	pair := topologyPair{key, value}
-	if t[pair] += by; t[pair] == 0 {
-		delete(t, pair)
+	m.antiAffinity.addMatches(terms.antiAffinity, other, nil, node, by)
+}
+
+// addMatches counts the terms that match the pod. namespace contains the labels of the pod's
+// namespace.
+func (t *topologySums) addMatches(terms []framework.AffinityTerm, pod *corev1.Pod, namespace labels.Set, node *corev1.Node, by int) {
+	for i := range terms {
+		if term := &terms[i]; term.Matches(pod, namespace) {
+			t.add(node, term.TopologyKey, int64(by))
+		}
 	}
 }
 
 // preFilterState contains the domains of the existing pods that affect a pod.
 type preFilterState struct {
-	affinity, antiAffinity []framework.AffinityTerm
-	// namespace contains the labels of the pod's namespace.
-	namespace labels.Set
-	// affinityPairs contains the domains with pods that match all affinity terms, antiAffinityPairs
-	// those with pods that match an anti-affinity term, and existingAntiAffinityPairs those with
-	// pods whose own anti-affinity matches the new pod.
-	affinityPairs, antiAffinityPairs, existingAntiAffinityPairs topologyPairs
+	terms    ownTerms
+	incoming *incoming
+	matching matchingPods
+	// existingAntiAffinity counts the pods whose own anti-affinity matches the new pod.
+	existingAntiAffinity topologySums
 }
 
 // PreFilter computes the preFilterState. It skips the plugin if neither the pod nor any existing
@@ -57,24 +66,25 @@ func (p Plugin) PreFilter(_ context.Context, state *framework.CycleState, pod *f
 	if indifferent && len(snapshot.NodesWithRequiredAntiAffinity) == 0 {
 		return nil, framework.NewStatus(framework.Skip)
 	}
-	n, err := p.newPreFilterState(pod)
+	terms, err := p.ownTerms(pod.Terms.Affinity, pod.Terms.AntiAffinity)
 	if err != nil {
 		return nil, framework.AsStatus(err)
 	}
-	for _, node := range snapshot.NodesWithRequiredAntiAffinity {
+	n := &preFilterState{terms: terms, incoming: p.incoming(pod.Pod)}
+	n.existingAntiAffinity = *p.sums.existingAntiAffinity.Get(n.incoming, snapshot.NodesWithRequiredAntiAffinity, func(sum *topologySums, node *framework.NodeInfo, by int) {
 		for _, other := range node.PodsWithRequiredAntiAffinity {
-			n.addExistingAntiAffinity(pod, other, node.Node, 1)
+			sum.addMatches(other.Terms.AntiAffinity, pod.Pod, n.incoming.namespaceLabels, node.Node, by)
 		}
-	}
-	if indifferent && len(n.existingAntiAffinityPairs) == 0 {
+	})
+	if indifferent && len(n.existingAntiAffinity) == 0 {
 		return nil, framework.NewStatus(framework.Skip)
 	}
 	if !indifferent {
-		for _, node := range snapshot.Nodes {
+		n.matching = *p.sums.required.Get(terms, snapshot.Nodes, func(sum *matchingPods, node *framework.NodeInfo, by int) {
 			for _, other := range node.Pods {
-				n.addExistingPod(other.Pod, node.Node, 1)
+				sum.add(&terms, other.Pod, node.Node, by)
 			}
-		}
+		})
 	}
 	state.Write(filterKey, n)
 	return nil, nil
@@ -83,52 +93,16 @@ func (p Plugin) PreFilter(_ context.Context, state *framework.CycleState, pod *f
 // Clone implements framework.StateData.
 func (p *preFilterState) Clone() framework.StateData {
 	next := *p
-	next.affinityPairs, next.antiAffinityPairs = maps.Clone(p.affinityPairs), maps.Clone(p.antiAffinityPairs)
-	next.existingAntiAffinityPairs = maps.Clone(p.existingAntiAffinityPairs)
+	next.matching = matchingPods{p.matching.affinity.clone(), p.matching.antiAffinity.clone()}
+	next.existingAntiAffinity = p.existingAntiAffinity.clone()
 	return &next
 }
 
 // UpdatePod implements framework.PreFilterExtensions.
 func (Plugin) UpdatePod(state *framework.CycleState, pod, other *framework.PodInfo, node *corev1.Node, by int) {
 	n := framework.Read[*preFilterState](state, filterKey)
-	n.addExistingAntiAffinity(pod, other, node, by)
-	n.addExistingPod(other.Pod, node, by)
-}
-
-func (p Plugin) newPreFilterState(pod *framework.PodInfo) (*preFilterState, error) {
-	affinity, err := p.resolve(pod.Terms.Affinity)
-	if err != nil {
-		return nil, err
-	}
-	antiAffinity, err := p.resolve(pod.Terms.AntiAffinity)
-	if err != nil {
-		return nil, err
-	}
-	return &preFilterState{
-		affinity: affinity, antiAffinity: antiAffinity, namespace: p.labels(pod.Pod.Namespace),
-		affinityPairs: topologyPairs{}, antiAffinityPairs: topologyPairs{}, existingAntiAffinityPairs: topologyPairs{},
-	}, nil
-}
-
-func (p *preFilterState) addExistingAntiAffinity(pod, other *framework.PodInfo, node *corev1.Node, by int) {
-	for i := range other.Terms.AntiAffinity {
-		if term := &other.Terms.AntiAffinity[i]; term.Matches(pod.Pod, p.namespace) {
-			p.existingAntiAffinityPairs.add(node, term.TopologyKey, by)
-		}
-	}
-}
-
-func (p *preFilterState) addExistingPod(other *corev1.Pod, node *corev1.Node, by int) {
-	if matchesAll(p.affinity, other) {
-		for i := range p.affinity {
-			p.affinityPairs.add(node, p.affinity[i].TopologyKey, by)
-		}
-	}
-	for i := range p.antiAffinity {
-		if term := &p.antiAffinity[i]; term.Matches(other, nil) {
-			p.antiAffinityPairs.add(node, term.TopologyKey, by)
-		}
-	}
+	n.existingAntiAffinity.addMatches(other.Terms.AntiAffinity, pod.Pod, n.incoming.namespaceLabels, node, by)
+	n.matching.add(&n.terms, other.Pod, node, by)
 }
 
 // Filter implements framework.FilterPlugin.
@@ -136,11 +110,11 @@ func (Plugin) Filter(_ context.Context, state *framework.CycleState, pod *framew
 	n := framework.Read[*preFilterState](state, filterKey)
 	switch {
 	case !n.satisfiesAffinity(pod.Pod, node.Node):
-		return framework.NewStatus(framework.UnschedulableAndUnresolvable, reasonAffinity)
-	case n.violatesAntiAffinity(node.Node):
-		return framework.NewStatus(framework.Unschedulable, reasonAntiAffinity)
-	case n.violatesExistingAntiAffinity(node.Node):
-		return framework.NewStatus(framework.Unschedulable, reasonExisting)
+		return rejectAffinity
+	case n.matching.antiAffinity.total(node.Node) > 0:
+		return rejectAntiAffinity
+	case n.existingAntiAffinity.total(node.Node) > 0:
+		return rejectExisting
 	}
 	return nil
 }
@@ -150,35 +124,13 @@ func (Plugin) Filter(_ context.Context, state *framework.CycleState, pod *framew
 // do. This allows the first pod of a group to be scheduled.
 func (p *preFilterState) satisfiesAffinity(pod *corev1.Pod, node *corev1.Node) bool {
 	all := true
-	for i := range p.affinity {
-		key := p.affinity[i].TopologyKey
+	for i := range p.terms.affinity {
+		key := p.terms.affinity[i].TopologyKey
 		value, ok := node.Labels[key]
 		if !ok {
 			return false
 		}
-		all = all && p.affinityPairs[topologyPair{key, value}] > 0
+		all = all && p.matching.affinity.get(key, value) > 0
 	}
-	return all || len(p.affinityPairs) == 0 && matchesAll(p.affinity, pod)
-}
-
-func (p *preFilterState) violatesAntiAffinity(node *corev1.Node) bool {
-	for i := range p.antiAffinity {
-		key := p.antiAffinity[i].TopologyKey
-		if value, ok := node.Labels[key]; ok && p.antiAffinityPairs[topologyPair{key, value}] > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-func (p *preFilterState) violatesExistingAntiAffinity(node *corev1.Node) bool {
-	if len(p.existingAntiAffinityPairs) == 0 {
-		return false
-	}
-	for key, value := range node.Labels {
-		if p.existingAntiAffinityPairs[topologyPair{key, value}] > 0 {
-			return true
-		}
-	}
-	return false
+	return all || len(p.matching.affinity) == 0 && matchesAll(p.terms.affinity, pod)
 }

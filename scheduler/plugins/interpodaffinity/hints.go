@@ -13,7 +13,7 @@ func (p Plugin) IsSchedulableAfter(pod *framework.PodInfo, ev framework.ClusterE
 	if ev.Action&framework.PodUpdated != 0 {
 		return true // anti-affinity of existing pods may no longer match its labels
 	}
-	n, err := p.newPreFilterState(pod)
+	n, err := p.ownTerms(pod.Terms.Affinity, pod.Terms.AntiAffinity)
 	if err != nil {
 		return true
 	}
@@ -25,7 +25,7 @@ func (p Plugin) IsSchedulableAfter(pod *framework.PodInfo, ev framework.ClusterE
 	case ev.Action&framework.PodAssigned != 0:
 		return matchesAll(n.affinity, now)
 	case ev.Action&framework.PodDeleted != 0:
-		return matchesAny(n.antiAffinity, old, nil) || matchesAny(framework.NewPodTerms(old).AntiAffinity, pod.Pod, n.namespace)
+		return matchesAny(n.antiAffinity, old, nil) || matchesAny(framework.NewPodTerms(old).AntiAffinity, pod.Pod, p.labels(pod.Pod.Namespace))
 	case ev.Action&framework.PodLabelsChanged != 0:
 		return !matchesAll(n.affinity, old) && matchesAll(n.affinity, now) ||
 			matchesAny(n.antiAffinity, old, nil) && !matchesAny(n.antiAffinity, now, nil)
@@ -35,9 +35,9 @@ func (p Plugin) IsSchedulableAfter(pod *framework.PodInfo, ev framework.ClusterE
 
 // nodeHelps reports whether a new or relabeled node may make the pod schedulable. old is nil for a
 // new node. A node without the topology key satisfies anti-affinity but not affinity.
-func (p *preFilterState) nodeHelps(old, now *corev1.Node) bool {
+func (o *ownTerms) nodeHelps(old, now *corev1.Node) bool {
 	if old == nil {
-		return len(p.antiAffinity) > 0 || slices.ContainsFunc(p.affinity, func(t framework.AffinityTerm) bool {
+		return len(o.antiAffinity) > 0 || slices.ContainsFunc(o.affinity, func(t framework.AffinityTerm) bool {
 			_, ok := now.Labels[t.TopologyKey]
 			return ok
 		})
@@ -47,6 +47,6 @@ func (p *preFilterState) nodeHelps(old, now *corev1.Node) bool {
 		was, had := from.Labels[t.TopologyKey]
 		return ok && (!had || was != value)
 	}
-	return slices.ContainsFunc(p.affinity, func(t framework.AffinityTerm) bool { return moved(t, old, now) }) ||
-		slices.ContainsFunc(p.antiAffinity, func(t framework.AffinityTerm) bool { return moved(t, now, old) })
+	return slices.ContainsFunc(o.affinity, func(t framework.AffinityTerm) bool { return moved(t, old, now) }) ||
+		slices.ContainsFunc(o.antiAffinity, func(t framework.AffinityTerm) bool { return moved(t, now, old) })
 }

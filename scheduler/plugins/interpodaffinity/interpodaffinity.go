@@ -20,12 +20,41 @@ const name = "InterPodAffinity"
 type Plugin struct {
 	namespaces corelisters.NamespaceLister
 	synced     cache.InformerSynced
+	sums       *sums
+}
+
+// sums contains the domains of the existing pods that affected recent pods. The pod's own terms and
+// those of the existing pods are kept apart, because the former do not depend on the pod's labels,
+// which differ between the pods of a StatefulSet or an indexed Job.
+type sums struct {
+	required                                           framework.Sums[matchingPods]
+	existingAntiAffinity, preferred, existingPreferred framework.Sums[topologySums]
+}
+
+// incoming contains everything about a pod that the terms of existing pods can select.
+type incoming struct {
+	namespace               string
+	labels, namespaceLabels labels.Set
+}
+
+func (p Plugin) incoming(pod *corev1.Pod) *incoming {
+	return &incoming{pod.Namespace, pod.Labels, p.labels(pod.Namespace)}
+}
+
+// ownTerms contains a pod's required or its preferred terms, resolved.
+type ownTerms struct{ affinity, antiAffinity []framework.AffinityTerm }
+
+func (p Plugin) ownTerms(affinity, antiAffinity []framework.AffinityTerm) (terms ownTerms, err error) {
+	if terms.affinity, err = p.resolve(affinity); err == nil {
+		terms.antiAffinity, err = p.resolve(antiAffinity)
+	}
+	return terms, err
 }
 
 // New returns the plugin, which reads namespace labels from informers.
 func New(informers informers.Factory) Plugin {
 	namespaces := informers.Namespaces()
-	return Plugin{namespaces.Lister(), namespaces.Informer().HasSynced}
+	return Plugin{namespaces.Lister(), namespaces.Informer().HasSynced, &sums{}}
 }
 
 // Name implements framework.Plugin.

@@ -16,92 +16,63 @@ const scoreKey = name + "/score"
 // upstream's default for the argument of this name.
 const hardPodAffinityWeight = 1
 
-// preferences contains sums of weights by topology key and value.
-type preferences map[string]map[string]int64
+// preScoreState contains the sums of the weights of the pod's preferences about existing pods, and of
+// their preferences about the pod.
+type preScoreState struct{ own, existing topologySums }
 
-func (p preferences) add(terms []framework.AffinityTerm, pod *corev1.Pod, namespace labels.Set, node *corev1.Node, factor int64) {
+// addWeights adds the weights of the terms that match the pod, multiplied by factor.
+func (t *topologySums) addWeights(terms []framework.AffinityTerm, pod *corev1.Pod, namespace labels.Set, node *corev1.Node, factor int) {
 	for i := range terms {
 		if term := &terms[i]; term.Matches(pod, namespace) {
-			p.count(node, term.TopologyKey, term.Weight*factor)
+			t.add(node, term.TopologyKey, term.Weight*int64(factor))
 		}
 	}
 }
 
-func (p preferences) count(node *corev1.Node, key string, weight int64) {
-	value, ok := node.Labels[key]
-	if !ok {
-		return
-	}
-	if p[key] == nil {
-		p[key] = map[string]int64{}
-	}
-	p[key][value] += weight
-}
-
-// PreScore sums up the preferences of the pod and of existing pods about it. It skips the plugin if
-// there are none.
+// PreScore computes the preScoreState. It skips the plugin if there are no preferences.
 func (p Plugin) PreScore(_ context.Context, state *framework.CycleState, pod *framework.PodInfo, snapshot *framework.Snapshot, _ []*framework.NodeInfo) *framework.Status {
-	prefers := len(pod.Terms.PreferredAffinity) > 0 || len(pod.Terms.PreferredAntiAffinity) > 0
-	if !prefers && len(snapshot.NodesWithAffinity) == 0 {
-		return framework.NewStatus(framework.Skip)
+	var s preScoreState
+	if len(snapshot.NodesWithAffinity) > 0 {
+		s.existing = p.existingPreferences(pod.Pod, snapshot)
 	}
-	sums := preferences{}
-	namespace := p.labels(pod.Pod.Namespace)
-	for _, node := range snapshot.NodesWithAffinity {
-		for _, other := range node.PodsWithAffinity {
-			sums.ofOther(pod.Pod, other.Terms, namespace, node.Node)
-		}
-	}
-	if prefers {
-		if err := p.addOwn(sums, pod, snapshot); err != nil {
+	if len(pod.Terms.PreferredAffinity) > 0 || len(pod.Terms.PreferredAntiAffinity) > 0 {
+		terms, err := p.ownTerms(pod.Terms.PreferredAffinity, pod.Terms.PreferredAntiAffinity)
+		if err != nil {
 			return framework.AsStatus(err)
 		}
+		s.own = p.ownPreferences(terms, snapshot)
 	}
-	if len(sums) == 0 {
+	if len(s.own) == 0 && len(s.existing) == 0 {
 		return framework.NewStatus(framework.Skip)
 	}
-	state.Write(scoreKey, sums)
+	state.Write(scoreKey, s)
 	return nil
 }
 
-// ofOther adds the preferences of an existing pod about the new one.
-func (p preferences) ofOther(pod *corev1.Pod, other *framework.PodTerms, namespace labels.Set, node *corev1.Node) {
-	for i := range other.Affinity {
-		if term := &other.Affinity[i]; term.Matches(pod, namespace) {
-			p.count(node, term.TopologyKey, hardPodAffinityWeight)
+func (p Plugin) existingPreferences(pod *corev1.Pod, snapshot *framework.Snapshot) topologySums {
+	in := p.incoming(pod)
+	return *p.sums.existingPreferred.Get(in, snapshot.NodesWithAffinity, func(sum *topologySums, node *framework.NodeInfo, by int) {
+		for _, other := range node.PodsWithAffinity {
+			sum.addMatches(other.Terms.Affinity, pod, in.namespaceLabels, node.Node, by*hardPodAffinityWeight)
+			sum.addWeights(other.Terms.PreferredAffinity, pod, in.namespaceLabels, node.Node, by)
+			sum.addWeights(other.Terms.PreferredAntiAffinity, pod, in.namespaceLabels, node.Node, -by)
 		}
-	}
-	p.add(other.PreferredAffinity, pod, namespace, node, 1)
-	p.add(other.PreferredAntiAffinity, pod, namespace, node, -1)
+	})
 }
 
-// addOwn adds the pod's preferences about existing pods.
-func (p Plugin) addOwn(sums preferences, pod *framework.PodInfo, snapshot *framework.Snapshot) error {
-	affinity, err := p.resolve(pod.Terms.PreferredAffinity)
-	if err != nil {
-		return err
-	}
-	antiAffinity, err := p.resolve(pod.Terms.PreferredAntiAffinity)
-	if err != nil {
-		return err
-	}
-	for _, node := range snapshot.Nodes {
+func (p Plugin) ownPreferences(terms ownTerms, snapshot *framework.Snapshot) topologySums {
+	return *p.sums.preferred.Get(terms, snapshot.Nodes, func(sum *topologySums, node *framework.NodeInfo, by int) {
 		for _, other := range node.Pods {
-			sums.add(affinity, other.Pod, nil, node.Node, 1)
-			sums.add(antiAffinity, other.Pod, nil, node.Node, -1)
+			sum.addWeights(terms.affinity, other.Pod, nil, node.Node, by)
+			sum.addWeights(terms.antiAffinity, other.Pod, nil, node.Node, -by)
 		}
-	}
-	return nil
+	})
 }
 
 // Score returns the sum of the preferences for the node's domains, which may be negative.
-func (Plugin) Score(_ context.Context, state *framework.CycleState, _ *framework.PodInfo, node *framework.NodeInfo) (score int64, _ *framework.Status) {
-	for key, sums := range framework.Read[preferences](state, scoreKey) {
-		if value, ok := node.Node.Labels[key]; ok {
-			score += sums[value]
-		}
-	}
-	return score, nil
+func (Plugin) Score(_ context.Context, state *framework.CycleState, _ *framework.PodInfo, node *framework.NodeInfo) (int64, *framework.Status) {
+	s := framework.Read[preScoreState](state, scoreKey)
+	return s.own.total(node.Node) + s.existing.total(node.Node), nil
 }
 
 // NormalizeScore implements framework.NormalizeScorePlugin. The worst node gets 0; if all scores

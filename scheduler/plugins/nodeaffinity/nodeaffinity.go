@@ -98,6 +98,15 @@ func (Plugin) NormalizeScore(_ context.Context, _ *framework.CycleState, _ *fram
 	return nil
 }
 
+// Sign implements framework.SignPlugin.
+func (Plugin) Sign(_ *framework.CycleState, pod *framework.PodInfo, _ *framework.Snapshot) any {
+	var affinity *corev1.NodeAffinity
+	if a := pod.Pod.Spec.Affinity; a != nil {
+		affinity = a.NodeAffinity
+	}
+	return [...]any{pod.Pod.Spec.NodeSelector, affinity}
+}
+
 // IsSchedulableAfter implements framework.QueueingHintPlugin.
 func (Plugin) IsSchedulableAfter(pod *framework.PodInfo, ev framework.ClusterEvent) bool {
 	if ev.Action&framework.PodUpdated != 0 {

@@ -21,6 +21,11 @@ func (Plugin) Filter(_ context.Context, _ *framework.CycleState, pod *framework.
 	return nil
 }
 
+// Sign implements framework.SignPlugin.
+func (Plugin) Sign(_ *framework.CycleState, pod *framework.PodInfo, _ *framework.Snapshot) any {
+	return pod.Pod.Spec.NodeName
+}
+
 // IsSchedulableAfter implements framework.QueueingHintPlugin.
 func (Plugin) IsSchedulableAfter(_ *framework.PodInfo, ev framework.ClusterEvent) bool {
 	return ev.Action&framework.NodeAdded != 0

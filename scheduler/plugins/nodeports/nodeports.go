@@ -50,6 +50,11 @@ func (Plugin) Filter(_ context.Context, _ *framework.CycleState, pod *framework.
 	return nil
 }
 
+// Sign implements framework.SignPlugin.
+func (Plugin) Sign(_ *framework.CycleState, pod *framework.PodInfo, _ *framework.Snapshot) any {
+	return pod.Ports
+}
+
 // IsSchedulableAfter implements framework.QueueingHintPlugin.
 func (Plugin) IsSchedulableAfter(pod *framework.PodInfo, ev framework.ClusterEvent) bool {
 	if ev.Action&framework.NodeAdded != 0 {

@@ -29,6 +29,11 @@ func (BalancedAllocation) Score(_ context.Context, _ *framework.CycleState, pod 
 	return framework.MaxScore/2 + (framework.MaxScore/2+with-without)/2, nil
 }
 
+// Sign implements framework.SignPlugin.
+func (BalancedAllocation) Sign(_ *framework.CycleState, pod *framework.PodInfo, _ *framework.Snapshot) any {
+	return [...]int64{pod.Requests.MilliCPU, pod.Requests.Memory}
+}
+
 // balance returns MaxScore if CPU and memory are used equally, and MaxScore/2 if one is fully used
 // and the other not at all.
 func balance(add *framework.Resource, node *framework.NodeInfo) int64 {

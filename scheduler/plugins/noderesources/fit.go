@@ -86,6 +86,14 @@ func leastAllocatedScore(used, capacity int64) (int64, bool) {
 	return max(0, (capacity-used)*framework.MaxScore/capacity), true
 }
 
+// Sign implements framework.SignPlugin.
+func (Fit) Sign(_ *framework.CycleState, pod *framework.PodInfo, _ *framework.Snapshot) any {
+	if len(pod.Requests.Scalar) > 0 {
+		return nil // what provides an extended resource can change while the node does not
+	}
+	return [...]framework.Resource{pod.Requests, pod.NonZero}
+}
+
 // IsSchedulableAfter implements framework.QueueingHintPlugin.
 func (Fit) IsSchedulableAfter(pod *framework.PodInfo, ev framework.ClusterEvent) bool {
 	switch {

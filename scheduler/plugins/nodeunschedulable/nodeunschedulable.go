@@ -32,6 +32,11 @@ func tolerates(pod *v1.Pod) bool {
 	}, true)
 }
 
+// Sign implements framework.SignPlugin.
+func (Plugin) Sign(_ *framework.CycleState, pod *framework.PodInfo, _ *framework.Snapshot) any {
+	return tolerates(pod.Pod)
+}
+
 // IsSchedulableAfter implements framework.QueueingHintPlugin.
 func (Plugin) IsSchedulableAfter(pod *framework.PodInfo, ev framework.ClusterEvent) bool {
 	if ev.Action&framework.PodUpdated != 0 {

@@ -1,56 +1,87 @@
 package podtopologyspread
 
 import (
+	"maps"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/scheduler/framework"
 )
 
-// domains contains the number of matching pods in each domain of one constraint.
-type domains struct {
-	// pods is keyed by the value of the topology label.
-	pods map[string]int
-	// least is the smallest number of pods in any domain.
-	least int
+// domains contains the domains of one constraint, keyed by the value of the topology label.
+type domains map[string]domain
+
+// domain contains the number of nodes that count, and of the matching pods on them.
+type domain struct{ nodes, pods int }
+
+func (d domains) add(value string, nodes, pods int) {
+	if sum := d[value]; sum.nodes+nodes == 0 {
+		delete(d, value)
+	} else {
+		d[value] = domain{sum.nodes + nodes, sum.pods + pods}
+	}
 }
 
-// count returns the domains of each constraint.
-func count(constraints []constraint, pod *framework.PodInfo, nodes []*framework.NodeInfo) []domains {
-	list := make([]domains, len(constraints))
-	for i := range list {
-		list[i].pods = map[string]int{}
+// least returns the smallest number of pods in any domain. It is 0 if there are fewer than
+// minDomains domains.
+func (d domains) least(minDomains int) int {
+	if len(d) < minDomains {
+		return 0
 	}
-	for _, node := range nodes {
-		if !hasKeys(node.Node, constraints) {
-			continue
-		}
-		for i := range constraints {
-			if c := &constraints[i]; c.includesNode(pod, node.Node) {
-				list[i].pods[node.Node.Labels[c.key]] += c.countPods(pod.Pod, node)
-			}
-		}
-	}
-	for i := range list {
-		list[i].least = least(list[i].pods)
-	}
-	return list
-}
-
-func least(pods map[string]int) int {
 	smallest, found := 0, false
-	for _, n := range pods {
-		if !found || n < smallest {
-			smallest, found = n, true
+	for _, sum := range d {
+		if !found || sum.pods < smallest {
+			smallest, found = sum.pods, true
 		}
 	}
 	return smallest
 }
 
-// skew returns the difference between the node's domain and the one with the fewest pods. If there
-// are fewer than minDomains domains, the minimum counts as 0.
-func (d *domains) skew(c *constraint, node *corev1.Node) int {
-	if len(d.pods) < c.minDomains {
-		return d.pods[node.Labels[c.key]]
+// spread contains the domains of each of a pod's constraints.
+type spread []domains
+
+// add adds a node to the domains of the constraints that include it and that counted accepts, or
+// subtracts it.
+func (s *spread) add(constraints []constraint, counted func(*constraint) bool, pod *framework.PodInfo, node *framework.NodeInfo, by int) {
+	for len(*s) < len(constraints) {
+		*s = append(*s, domains{})
 	}
-	return d.pods[node.Labels[c.key]] - d.least
+	for i := range constraints {
+		if c := &constraints[i]; counted(c) && c.includesNode(pod, node.Node) {
+			(*s)[i].add(node.Node.Labels[c.key], by, by*c.countPods(pod.Pod, node))
+		}
+	}
+}
+
+// of returns the domains of a constraint. There are none in a cluster without nodes.
+func (s spread) of(constraint int) domains {
+	if len(s) == 0 {
+		return nil
+	}
+	return s[constraint]
+}
+
+func (s spread) clone() (c spread) {
+	for _, d := range s {
+		c = append(c, maps.Clone(d))
+	}
+	return c
+}
+
+// spreadKey contains everything about a pod that its spread depends on.
+type spreadKey struct {
+	namespace    string
+	own          bool
+	constraints  []constraint
+	nodeSelector map[string]string
+	nodeAffinity *corev1.NodeAffinity
+	tolerations  []corev1.Toleration
+}
+
+func newSpreadKey(pod *corev1.Pod, constraints []constraint, own bool) *spreadKey {
+	key := &spreadKey{namespace: pod.Namespace, own: own, constraints: constraints, nodeSelector: pod.Spec.NodeSelector, tolerations: pod.Spec.Tolerations}
+	if a := pod.Spec.Affinity; a != nil {
+		key.nodeAffinity = a.NodeAffinity
+	}
+	return key
 }

@@ -2,7 +2,6 @@ package podtopologyspread
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -19,11 +18,26 @@ const (
 
 const filterKey = name + "/filter"
 
+var (
+	rejectSkew  = framework.NewRejection(name, framework.Unschedulable, reasonSkew)
+	rejectLabel = framework.NewRejection(name, framework.UnschedulableAndUnresolvable, reasonLabel)
+)
+
 // preFilterState describes how the pods that match hard constraints are currently spread.
 type preFilterState struct {
 	constraints []constraint
-	// domains has one element per constraint.
-	domains []domains
+	spread      spread
+	// most has the largest number of pods that the pod's domain may already have for each constraint.
+	most []int
+}
+
+// setMost computes the element of most for one constraint.
+func (p *preFilterState) setMost(i int, pod *corev1.Pod) {
+	c := &p.constraints[i]
+	p.most[i] = p.spread.of(i).least(c.minDomains) + c.maxSkew
+	if c.selector.Matches(labels.Set(pod.Labels)) {
+		p.most[i]--
+	}
 }
 
 // PreFilter counts the pods in each domain. It skips the plugin for a pod without hard constraints.
@@ -35,17 +49,21 @@ func (p Plugin) PreFilter(_ context.Context, state *framework.CycleState, pod *f
 	if len(constraints) == 0 {
 		return nil, framework.NewStatus(framework.Skip)
 	}
-	state.Write(filterKey, &preFilterState{constraints, count(constraints, pod, snapshot.Nodes)})
+	s := &preFilterState{constraints: constraints, most: make([]int, len(constraints))}
+	s.spread = *p.hard.Get(newSpreadKey(pod.Pod, constraints, true), snapshot.Nodes, func(sum *spread, node *framework.NodeInfo, by int) {
+		counted := hasKeys(node.Node, constraints)
+		sum.add(constraints, func(*constraint) bool { return counted }, pod, node, by)
+	})
+	for i := range constraints {
+		s.setMost(i, pod.Pod)
+	}
+	state.Write(filterKey, s)
 	return nil, nil
 }
 
 // Clone implements framework.StateData.
 func (p *preFilterState) Clone() framework.StateData {
-	next := &preFilterState{p.constraints, slices.Clone(p.domains)}
-	for i := range next.domains {
-		next.domains[i].pods = maps.Clone(next.domains[i].pods)
-	}
-	return next
+	return &preFilterState{p.constraints, p.spread.clone(), slices.Clone(p.most)}
 }
 
 // UpdatePod implements framework.PreFilterExtensions.
@@ -55,29 +73,24 @@ func (Plugin) UpdatePod(state *framework.CycleState, pod, other *framework.PodIn
 		return
 	}
 	for i := range s.constraints {
-		c, d := &s.constraints[i], &s.domains[i]
-		if !c.selector.Empty() && c.matchesPod(pod.Pod, other.Pod) && c.includesNode(pod, node) {
-			d.pods[node.Labels[c.key]] += by
-			d.least = least(d.pods)
+		if c := &s.constraints[i]; !c.selector.Empty() && c.matchesPod(pod.Pod, other.Pod) && c.includesNode(pod, node) {
+			s.spread[i].add(node.Labels[c.key], 0, by)
+			s.setMost(i, pod.Pod)
 		}
 	}
 }
 
 // Filter implements framework.FilterPlugin. It rejects the node if the pod would raise the skew
 // above maxSkew.
-func (Plugin) Filter(_ context.Context, state *framework.CycleState, pod *framework.PodInfo, node *framework.NodeInfo) *framework.Status {
+func (Plugin) Filter(_ context.Context, state *framework.CycleState, _ *framework.PodInfo, node *framework.NodeInfo) *framework.Status {
 	s := framework.Read[*preFilterState](state, filterKey)
 	for i := range s.constraints {
-		c := &s.constraints[i]
-		if _, ok := node.Node.Labels[c.key]; !ok {
-			return framework.NewStatus(framework.UnschedulableAndUnresolvable, reasonLabel)
+		value, ok := node.Node.Labels[s.constraints[i].key]
+		if !ok {
+			return rejectLabel
 		}
-		skew := s.domains[i].skew(c, node.Node)
-		if c.selector.Matches(labels.Set(pod.Pod.Labels)) {
-			skew++
-		}
-		if skew > c.maxSkew {
-			return framework.NewStatus(framework.Unschedulable, reasonSkew)
+		if s.spread[i][value].pods > s.most[i] {
+			return rejectSkew
 		}
 	}
 	return nil

@@ -23,10 +23,17 @@ var defaults = []corev1.TopologySpreadConstraint{
 }
 
 // Plugin is the PodTopologySpread plugin.
-type Plugin struct{ owners owners }
+type Plugin struct {
+	owners owners
+	// hard and soft contain the spread of recent pods' constraints for Filter and Score.
+	hard *framework.Sums[spread]
+	soft *framework.Sums[softSpread]
+}
 
 // New returns the plugin, which uses informers to find the services and controllers of pods.
-func New(informers informers.Factory) Plugin { return Plugin{newOwners(informers)} }
+func New(informers informers.Factory) Plugin {
+	return Plugin{newOwners(informers), &framework.Sums[spread]{}, &framework.Sums[softSpread]{}}
+}
 
 // Name implements framework.Plugin.
 func (Plugin) Name() string { return name }

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/scheduler/framework"
 )
@@ -21,14 +22,46 @@ type preScoreState struct {
 	// keys. The defaults apply to other nodes too, so that pods are spread over nodes in a cluster
 	// without zones.
 	own bool
-	// pods contains the number of matching pods by domain for each constraint. For the hostname
-	// key, Score counts the pods instead.
-	pods []map[string]int
+	*softSpread
 	// weights compensates for different numbers of domains.
 	weights []float64
 }
 
-// PreScore counts the pods in the domains of the feasible nodes. It skips the plugin for a pod
+// softSpread is the part of preScoreState that the next pod can reuse.
+type softSpread struct {
+	// spread is empty for the hostname key. Its domains are single nodes, so only the feasible ones are
+	// counted.
+	spread spread
+	// nodes caches what Score has found out about nodes.
+	nodes map[*framework.NodeInfo][]nodeDomain
+}
+
+// nodeDomain is a node's domain for one constraint.
+type nodeDomain struct {
+	value   string
+	labeled bool
+	// pods is the number of matching pods on the node. It is set only for the hostname key.
+	pods int
+}
+
+// domainsOf returns the node's domain for each constraint, or nothing if the node is ignored.
+func (p *preScoreState) domainsOf(pod *corev1.Pod, node *framework.NodeInfo) []nodeDomain {
+	list, ok := p.nodes[node]
+	if ok || p.own && !hasKeys(node.Node, p.constraints) {
+		return list
+	}
+	list = make([]nodeDomain, len(p.constraints))
+	for i := range list {
+		c, d := &p.constraints[i], &list[i]
+		if d.value, d.labeled = node.Node.Labels[c.key]; d.labeled && c.key == corev1.LabelHostname {
+			d.pods = c.countPods(pod, node)
+		}
+	}
+	p.nodes[node] = list
+	return list
+}
+
+// PreScore counts the pods in each domain. It skips the plugin for a pod
 // without soft constraints.
 func (p Plugin) PreScore(_ context.Context, state *framework.CycleState, pod *framework.PodInfo, snapshot *framework.Snapshot, nodes []*framework.NodeInfo) *framework.Status {
 	constraints, own, err := p.constraints(pod, corev1.ScheduleAnyway)
@@ -39,72 +72,54 @@ func (p Plugin) PreScore(_ context.Context, state *framework.CycleState, pod *fr
 		return framework.NewStatus(framework.Skip)
 	}
 	s := &preScoreState{constraints: constraints, own: own}
-	if own {
-		nodes = withKeys(nodes, constraints)
+	s.softSpread = p.soft.Get(newSpreadKey(pod.Pod, constraints, own), snapshot.Nodes, func(sum *softSpread, node *framework.NodeInfo, by int) {
+		delete(sum.nodes, node)
+		counted := len(node.Pods) > 0 && (!own || hasKeys(node.Node, constraints))
+		sum.spread.add(constraints, func(c *constraint) bool {
+			return counted && c.key != corev1.LabelHostname && metav1.HasLabel(node.Node.ObjectMeta, c.key)
+		}, pod, node, by)
+	})
+	if s.nodes == nil {
+		s.nodes = make(map[*framework.NodeInfo][]nodeDomain, len(nodes))
 	}
 	for i := range constraints {
-		c := &constraints[i]
-		pods, size := map[string]int{}, len(nodes)
-		if c.key != corev1.LabelHostname {
-			pods = domainsOf(nodes, c.key)
-			size = len(pods)
-			s.addPods(c, pods, pod, snapshot)
-		}
-		s.pods = append(s.pods, pods)
-		s.weights = append(s.weights, math.Log(float64(size+2)))
+		s.weights = append(s.weights, math.Log(float64(s.countDomains(i, pod.Pod, nodes)+2)))
 	}
 	state.Write(scoreKey, s)
 	return nil
 }
 
-func withKeys(nodes []*framework.NodeInfo, constraints []constraint) (list []*framework.NodeInfo) {
+// countDomains returns the number of one constraint's domains among the nodes. Nodes without the
+// label form one domain.
+func (p *preScoreState) countDomains(i int, pod *corev1.Pod, nodes []*framework.NodeInfo) int {
+	hosts, values := 0, map[string]bool{}
 	for _, node := range nodes {
-		if hasKeys(node.Node, constraints) {
-			list = append(list, node)
+		switch list := p.domainsOf(pod, node); {
+		case list == nil:
+		case p.constraints[i].key == corev1.LabelHostname:
+			hosts++
+		case !values[list[i].value]:
+			values[list[i].value] = true
 		}
 	}
-	return list
-}
-
-// domainsOf returns the nodes' domains with a count of 0. Nodes without the label form one domain.
-func domainsOf(nodes []*framework.NodeInfo, key string) map[string]int {
-	pods := map[string]int{}
-	for _, node := range nodes {
-		pods[node.Node.Labels[key]] = 0
-	}
-	return pods
-}
-
-// addPods adds the matching pods of all nodes to the existing domains.
-func (p *preScoreState) addPods(c *constraint, pods map[string]int, pod *framework.PodInfo, snapshot *framework.Snapshot) {
-	for _, node := range snapshot.Nodes {
-		domain, ok := node.Node.Labels[c.key]
-		if _, counted := pods[domain]; !ok || !counted || len(node.Pods) == 0 {
-			continue
-		}
-		if p.own && !hasKeys(node.Node, p.constraints) || !c.includesNode(pod, node.Node) {
-			continue
-		}
-		pods[domain] += c.countPods(pod.Pod, node)
-	}
+	return hosts + len(values)
 }
 
 // Score returns a higher value for domains with more pods. NormalizeScore reverses the order.
 func (Plugin) Score(_ context.Context, state *framework.CycleState, pod *framework.PodInfo, node *framework.NodeInfo) (int64, *framework.Status) {
 	s := framework.Read[*preScoreState](state, scoreKey)
-	if s.own && !hasKeys(node.Node, s.constraints) {
+	list := s.domainsOf(pod.Pod, node)
+	if list == nil {
 		return ignored, nil
 	}
 	var score float64
-	for i := range s.constraints {
-		c := &s.constraints[i]
-		domain, ok := node.Node.Labels[c.key]
-		if !ok {
+	for i, d := range list {
+		if !d.labeled {
 			continue
 		}
-		pods := s.pods[i][domain]
-		if c.key == corev1.LabelHostname {
-			pods = c.countPods(pod.Pod, node)
+		c, pods := &s.constraints[i], d.pods
+		if c.key != corev1.LabelHostname {
+			pods = s.spread[i][d.value].pods
 		}
 		// A larger maxSkew makes differences in the number of pods less significant.
 		score += float64(pods)*s.weights[i] + float64(c.maxSkew-1)

@@ -58,6 +58,11 @@ func (Plugin) NormalizeScore(_ context.Context, _ *framework.CycleState, _ *fram
 	return nil
 }
 
+// Sign implements framework.SignPlugin.
+func (Plugin) Sign(_ *framework.CycleState, pod *framework.PodInfo, _ *framework.Snapshot) any {
+	return pod.Pod.Spec.Tolerations
+}
+
 // IsSchedulableAfter implements framework.QueueingHintPlugin.
 func (Plugin) IsSchedulableAfter(pod *framework.PodInfo, ev framework.ClusterEvent) bool {
 	if ev.Action&framework.PodUpdated != 0 {
