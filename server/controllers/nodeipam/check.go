@@ -6,27 +6,21 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/labels"
 )
 
 // checkCIDRs records an event for pod CIDRs that this controller would not have assigned. They are
 // immutable, but a deleted Node registers again and gets new ones.
-func (r *reconciler) checkCIDRs(node *corev1.Node) error {
-	all, err := r.nodes.List(labels.Everything())
-	if err != nil {
-		return err
-	}
+func (r *reconciler) checkCIDRs(node *corev1.Node) {
 	for _, cidr := range node.Spec.PodCIDRs {
-		if why := r.objection(node, cidr, all); why != "" {
+		if why := r.objection(node, cidr); why != "" {
 			r.events.Eventf(node, corev1.EventTypeWarning, "CIDRNotUsable",
 				"Other nodes cannot reach the pods in %s: %s. To assign another block, run: kubectl delete node %s", cidr, why, node.Name)
 		}
 	}
-	return nil
 }
 
 // objection returns the reason why a pod CIDR cannot belong to the node, or "" if there is none.
-func (r *reconciler) objection(node *corev1.Node, cidr string, all []*corev1.Node) string {
+func (r *reconciler) objection(node *corev1.Node, cidr string) string {
 	p, err := netip.ParsePrefix(cidr)
 	if err != nil {
 		return "it is not a valid CIDR"
@@ -34,7 +28,7 @@ func (r *reconciler) objection(node *corev1.Node, cidr string, all []*corev1.Nod
 	if !r.isBlock(p) {
 		return "it is not one of the cluster's blocks"
 	}
-	for _, other := range all {
+	for _, other := range r.holders(p) {
 		if older(other, node) && slices.Contains(other.Spec.PodCIDRs, cidr) {
 			return fmt.Sprintf("it belongs to node %s", other.Name)
 		}

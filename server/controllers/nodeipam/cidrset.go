@@ -12,9 +12,12 @@ type cidrSet struct {
 	nodeMaskSize int
 }
 
+// size returns the number of blocks.
+func (c cidrSet) size() int { return 1 << (c.nodeMaskSize - c.clusterCIDR.Bits()) }
+
 // nextFree returns the first block that does not overlap any prefix in taken.
 func (c cidrSet) nextFree(taken []netip.Prefix) (netip.Prefix, bool) {
-	used := make([]bool, 1<<(c.nodeMaskSize-c.clusterCIDR.Bits()))
+	used := make([]bool, c.size())
 	for _, p := range taken {
 		for i := range c.overlapping(p) {
 			used[i] = true
@@ -34,7 +37,7 @@ func (c cidrSet) overlapping(p netip.Prefix) iter.Seq[int] {
 		if !p.Overlaps(c.clusterCIDR) {
 			return
 		}
-		first, count := 0, 1<<(c.nodeMaskSize-c.clusterCIDR.Bits())
+		first, count := 0, c.size()
 		if p.Bits() > c.clusterCIDR.Bits() {
 			first = c.indexOf(p.Masked().Addr())
 			count = 1 << max(0, c.nodeMaskSize-p.Bits())

@@ -14,6 +14,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -24,6 +25,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	corelisters "k8s.io/client-go/listers/core/v1"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
 	"skiff/internal/informers"
@@ -40,7 +42,13 @@ type Config struct {
 
 // New returns the controller. Its keys are node names.
 func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, cfg Config) (reconcile.Controller, error) {
-	r := &reconciler{client: client, events: events, nodes: f.Nodes().Lister(), allocated: map[string][]netip.Prefix{}}
+	if err := addIndexer(f.Nodes().Informer()); err != nil {
+		return reconcile.Controller{}, err
+	}
+	r := &reconciler{
+		client: client, events: events, nodes: f.Nodes().Lister(), index: f.Nodes().Informer().GetIndexer(),
+		allocated: map[string][]netip.Prefix{}, allocatedBlocks: map[netip.Prefix]bool{}, next: map[cidrSet]int{},
+	}
 	for _, p := range cfg.ClusterCIDRs {
 		bits := cfg.MaskSize4
 		if p.Addr().Is6() {
@@ -67,16 +75,25 @@ type reconciler struct {
 	client   kubernetes.Interface
 	events   record.EventRecorder
 	nodes    corelisters.NodeLister
+	index    cache.Indexer
 	cidrSets []cidrSet
 	// allocated contains, by node name, blocks that were assigned but may be missing in the cache.
-	allocated map[string][]netip.Prefix
+	// allocatedBlocks contains the same blocks.
+	allocated       map[string][]netip.Prefix
+	allocatedBlocks map[netip.Prefix]bool
+	// next contains the index of the block after the one that was found last, since a node was deleted.
+	next map[cidrSet]int
 }
 
 // Reconcile implements reconcile.Reconciler.
 func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Result, error) {
 	node, err := r.nodes.Get(key)
 	if apierrors.IsNotFound(err) {
+		for _, p := range r.allocated[key] {
+			delete(r.allocatedBlocks, p)
+		}
 		delete(r.allocated, key)
+		clear(r.next)
 		// A block became available for nodes that are waiting for one.
 		return reconcile.Result{}, r.allocateWaiting(ctx)
 	}
@@ -87,7 +104,8 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 		return reconcile.Result{}, r.allocateWaiting(ctx)
 	}
 	if len(node.Spec.PodCIDRs) > 0 {
-		return reconcile.Result{}, r.checkCIDRs(node)
+		r.checkCIDRs(node)
+		return reconcile.Result{}, nil
 	}
 	return reconcile.Result{}, r.allocate(ctx, node)
 }
@@ -108,14 +126,13 @@ func (r *reconciler) allocateWaiting(ctx context.Context) error {
 }
 
 func (r *reconciler) allocate(ctx context.Context, node *corev1.Node) error {
-	taken, err := r.inUse(node.Name)
-	if err != nil {
-		return err
-	}
 	prefixes := r.allocated[node.Name]
 	if prefixes == nil {
 		for _, s := range r.cidrSets {
-			p, ok := s.nextFree(taken)
+			p, ok, err := r.freeBlock(s)
+			if err != nil {
+				return err
+			}
 			if !ok {
 				if made, err := r.reclaim(ctx, node); made || err != nil {
 					return err // the deletion of the node triggers the next attempt
@@ -140,6 +157,9 @@ func (r *reconciler) allocate(ctx context.Context, node *corev1.Node) error {
 	// Remember the blocks even if the request fails, because it may have taken effect. The next
 	// attempt assigns the same ones.
 	r.allocated[node.Name] = prefixes
+	for _, p := range prefixes {
+		r.allocatedBlocks[p] = true
+	}
 	_, err = r.client.CoreV1().Nodes().Patch(ctx, node.Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{})
 	if err != nil {
 		return fmt.Errorf("assign pod CIDRs to node %s: %w", node.Name, err)
@@ -147,17 +167,34 @@ func (r *reconciler) allocate(ctx context.Context, node *corev1.Node) error {
 	return nil
 }
 
-// inUse returns the blocks of all nodes except one.
-func (r *reconciler) inUse(but string) ([]netip.Prefix, error) {
+// freeBlock returns the first free block of a set. While nodes are only added, it is the one after
+// the previous, so that the other nodes need not be read.
+func (r *reconciler) freeBlock(s cidrSet) (netip.Prefix, bool, error) {
+	if i := r.next[s]; i < s.size() {
+		if p := s.block(i); !r.allocatedBlocks[p] && len(r.holders(p)) == 0 {
+			r.next[s]++
+			return p, true, nil
+		}
+	}
+	taken, err := r.inUse()
+	if err != nil {
+		return netip.Prefix{}, false, err
+	}
+	p, ok := s.nextFree(taken)
+	if ok {
+		r.next[s] = s.indexOf(p.Addr()) + 1
+	}
+	return p, ok, nil
+}
+
+// inUse returns the blocks of all nodes.
+func (r *reconciler) inUse() ([]netip.Prefix, error) {
 	all, err := r.nodes.List(labels.Everything())
 	if err != nil {
 		return nil, err
 	}
 	var out []netip.Prefix
 	for _, n := range all {
-		if n.Name == but {
-			continue
-		}
 		for _, c := range n.Spec.PodCIDRs {
 			// Ignore other prefixes. A single invalid one could cover the whole cluster range.
 			if p, err := netip.ParsePrefix(c); err == nil && r.isBlock(p) {
@@ -165,10 +202,5 @@ func (r *reconciler) inUse(but string) ([]netip.Prefix, error) {
 			}
 		}
 	}
-	for name, ps := range r.allocated {
-		if name != but {
-			out = append(out, ps...)
-		}
-	}
-	return out, nil
+	return slices.AppendSeq(out, maps.Keys(r.allocatedBlocks)), nil
 }
