@@ -4,10 +4,12 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -21,9 +23,41 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// maxPending is the maximum number of unsent events. Further events are dropped, because events
-// must not delay the actual work or exhaust memory.
-const maxPending = 1000
+// maxPendingBytes limits the memory of unsent events. Further events are dropped, because events
+// must not delay the actual work or exhaust memory. They are sent one at a time, so they fall behind
+// in a burst: the limit leaves room for the events of more than 10,000 pods that are scheduled at once.
+const maxPendingBytes = 6 << 20
+
+// pendingEvent is what is needed to build an event, at less than half of its size.
+type pendingEvent struct {
+	regarding                             *corev1.ObjectReference
+	annotations                           map[string]string
+	component, eventType, reason, message string
+	at                                    time.Time
+	// size is its memory in bytes.
+	size int
+}
+
+func (p *pendingEvent) estimateSize() int {
+	n := 256 + p.regarding.Size() + len(p.message)
+	for key, value := range p.annotations {
+		n += len(key) + len(value)
+	}
+	return n
+}
+
+func (p *pendingEvent) event() *corev1.Event {
+	return &corev1.Event{
+		ObjectMeta: metav1.ObjectMeta{
+			Name: fmt.Sprintf("%v.%x", p.regarding.Name, p.at.UnixNano()), Namespace: cmp.Or(p.regarding.Namespace, metav1.NamespaceDefault),
+			Annotations: p.annotations,
+		},
+		InvolvedObject: *p.regarding, Reason: p.reason, Message: p.message, Type: p.eventType,
+		FirstTimestamp: metav1.NewTime(p.at), LastTimestamp: metav1.NewTime(p.at), Count: 1,
+		Source:              corev1.EventSource{Component: p.component},
+		ReportingController: p.component,
+	}
+}
 
 // Broadcaster sends the events of its recorders.
 type Broadcaster struct {
@@ -33,7 +67,9 @@ type Broadcaster struct {
 	correlator *record.EventCorrelator
 
 	mu      sync.Mutex
-	pending []*corev1.Event
+	pending []*pendingEvent
+	// bytes is the size of pending.
+	bytes   int
 	sending bool
 	closed  bool
 	wg      sync.WaitGroup
@@ -91,29 +127,21 @@ func (r *recorder) record(object runtime.Object, annotations map[string]string, 
 		r.broadcaster.log.Error("event dropped: cannot create a reference to its object", "reason", reason, "err", err)
 		return
 	}
-	now := metav1.NewTime(r.broadcaster.clock.Now())
-	ns := ref.Namespace
-	if ns == "" {
-		ns = metav1.NamespaceDefault
+	e := &pendingEvent{
+		regarding: ref, annotations: annotations, at: r.broadcaster.clock.Now(),
+		component: r.component, eventType: eventtype, reason: reason, message: message,
 	}
-	r.broadcaster.add(&corev1.Event{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: fmt.Sprintf("%v.%x", ref.Name, now.UnixNano()), Namespace: ns, Annotations: annotations,
-		},
-		InvolvedObject: *ref, Reason: reason, Message: message, Type: eventtype,
-		FirstTimestamp: now, LastTimestamp: now, Count: 1,
-		Source:              corev1.EventSource{Component: r.component},
-		ReportingController: r.component,
-	})
+	e.size = e.estimateSize()
+	r.broadcaster.add(e)
 }
 
-func (b *Broadcaster) add(e *corev1.Event) {
+func (b *Broadcaster) add(e *pendingEvent) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed || len(b.pending) >= maxPending {
+	if b.closed || b.bytes >= maxPendingBytes {
 		return
 	}
-	b.pending = append(b.pending, e)
+	b.pending, b.bytes = append(b.pending, e), b.bytes+e.size
 	if !b.sending {
 		b.sending = true
 		b.wg.Go(b.send)
@@ -129,9 +157,10 @@ func (b *Broadcaster) send() {
 			return
 		}
 		e := b.pending[0]
-		b.pending = b.pending[1:]
+		b.pending[0] = nil
+		b.pending, b.bytes = b.pending[1:], b.bytes-e.size
 		b.mu.Unlock()
-		b.write(e)
+		b.write(e.event())
 	}
 }
 
