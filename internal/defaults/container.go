@@ -1,6 +1,8 @@
 package defaults
 
 import (
+	"strings"
+
 	"github.com/distribution/reference"
 
 	corev1 "k8s.io/api/core/v1"
@@ -35,6 +37,9 @@ func defaultContainer(c *corev1.Container) {
 // pullPolicy returns Always for images with the tag latest, or without a tag and digest. Invalid
 // references are reported by the node.
 func pullPolicy(image string) corev1.PullPolicy {
+	if strings.LastIndex(image, ":") > strings.LastIndex(image, "/") && !strings.Contains(image, ":latest") {
+		return corev1.PullIfNotPresent // another tag, a digest, or invalid; parsing is slow
+	}
 	named, err := reference.ParseNormalizedNamed(image)
 	if err != nil {
 		return corev1.PullIfNotPresent

@@ -118,6 +118,9 @@ func (s *Server) chain(c *call) error {
 	if err := c.resolve(); err != nil { // parses verb, resource, namespace and name
 		return err
 	}
+	if c.r.Method != http.MethodGet && !c.long {
+		growStack()
+	}
 	if err := c.waitForSync(); err != nil {
 		return err
 	}

@@ -114,11 +114,23 @@ func (s *Store) validateCreate(ctx context.Context, obj Object) error {
 
 func (s *Store) validateUpdate(ctx context.Context, rules *Strategy, obj, old Object) error {
 	errs := append(s.validatePlain(obj), s.validateFinalizers(obj)...)
-	errs = append(errs, apivalidation.ValidateObjectMetaAccessorUpdate(obj, old, metadataPath)...)
+	if len(errs) > 0 || !isOrdinaryUpdate(obj, old) {
+		errs = append(errs, apivalidation.ValidateObjectMetaAccessorUpdate(obj, old, metadataPath)...)
+	}
 	if f := rules.ValidateUpdate; f != nil {
 		errs = append(errs, f(ctx, obj, old)...)
 	}
 	return s.invalid(obj.GetName(), errs)
+}
+
+// isOrdinaryUpdate reports whether ValidateObjectMetaAccessorUpdate can find nothing that validatePlain
+// does not. That function compares by reflection, and checks labels and managed fields once more.
+func isOrdinaryUpdate(obj, old Object) bool {
+	return obj.GetName() == old.GetName() && obj.GetNamespace() == old.GetNamespace() && obj.GetUID() == old.GetUID() &&
+		obj.GetResourceVersion() != "" && obj.GetGeneration() >= old.GetGeneration() &&
+		obj.GetCreationTimestamp().Time.Equal(old.GetCreationTimestamp().Time) &&
+		obj.GetDeletionTimestamp() == nil && old.GetDeletionTimestamp() == nil &&
+		obj.GetDeletionGracePeriodSeconds() == nil && old.GetDeletionGracePeriodSeconds() == nil
 }
 
 func (s *Store) invalid(name string, errs field.ErrorList) error {

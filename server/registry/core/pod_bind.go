@@ -102,7 +102,7 @@ func assignPod(p *corev1.Pod, b *corev1.Binding, now metav1.Time) error {
 	p.Status.NominatedNodeName = ""
 	p.Annotations = merged(p.Annotations, b.Annotations)
 	p.Labels = merged(p.Labels, b.Labels)
-	podspec.DropDisabledPod(p, p.DeepCopy())
+	podspec.DropDisabledPod(p, p)
 	setPodCondition(&p.Status, corev1.PodCondition{Type: corev1.PodScheduled, Status: corev1.ConditionTrue}, now)
 	return nil
 }
