@@ -155,7 +155,7 @@ bench-raftlog: ## compare the Raft log with raft-boltdb and raft-wal, for docs/a
 	go test -C test/bench/raftlog -bench . -benchtime 10000x -count 3
 
 .PHONY: bench-peers
-bench-peers: build ## compare Skiff with the upstream components, for docs/benchmarks; PART=nodes, api, extensions, definitions, store or services selects a part; needs root, takes 40 minutes
+bench-peers: build ## compare Skiff with the upstream components, for docs/benchmarks; PART=nodes, api, affinity, extensions, definitions, store or services selects a part; needs root, takes 40 minutes
 	@scripts/deps --peers
 	@scripts/peers
 	go test -run XXX -bench 'Beside/$(PART)' -benchtime 1x -timeout 90m ./test/bench

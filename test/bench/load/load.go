@@ -71,6 +71,12 @@ func (c *Client) Run(ctx context.Context) error {
 	})
 }
 
+// RunAffinity measures the scheduling of pods with affinity, anti-affinity and topology spread
+// constraints. It needs a new cluster.
+func (c *Client) RunAffinity(ctx context.Context) error {
+	return c.run(ctx, []step{{"affinity", c.affinities}})
+}
+
 // RunExtensions measures what operators and GitOps tools use. It needs a new cluster.
 func (c *Client) RunExtensions(ctx context.Context) error {
 	return c.run(ctx, []step{

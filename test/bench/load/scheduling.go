@@ -40,7 +40,7 @@ func (c *Client) scheduling(ctx context.Context) error {
 		if err := c.newNamespace(ctx, namespace); err != nil {
 			return err
 		}
-		took, err := c.schedule(ctx, namespace, n*podsPerNode)
+		took, err := c.schedule(ctx, namespace, n*podsPerNode, newPod)
 		if err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func (c *Client) scheduling(ctx context.Context) error {
 }
 
 // schedule creates pods, and returns the time until all of them were scheduled.
-func (c *Client) schedule(ctx context.Context, namespace string, pods int) (time.Duration, error) {
+func (c *Client) schedule(ctx context.Context, namespace string, pods int, newPod func(name string) *corev1.Pod) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	waiting, err := c.watchWaiting(ctx, namespace)
@@ -110,7 +110,9 @@ func (c *Client) newNode(ctx context.Context, i int) error {
 		corev1.ResourceCPU: resource.MustParse("16"), corev1.ResourceMemory: resource.MustParse("64Gi"), corev1.ResourcePods: resource.MustParse("1100"),
 	}
 	_, err := c.admin.CoreV1().Nodes().Create(ctx, &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: nodeName(i), Labels: map[string]string{corev1.LabelHostname: nodeName(i), corev1.LabelOSStable: "linux"}},
+		ObjectMeta: metav1.ObjectMeta{Name: nodeName(i), Labels: map[string]string{
+			corev1.LabelHostname: nodeName(i), corev1.LabelOSStable: "linux", corev1.LabelTopologyZone: fmt.Sprintf("zone-%d", i%zones),
+		}},
 		Status: corev1.NodeStatus{Capacity: room, Allocatable: room, Conditions: []corev1.NodeCondition{{
 			Type: corev1.NodeReady, Status: corev1.ConditionTrue, Reason: "KubeletReady", LastHeartbeatTime: metav1.Now(), LastTransitionTime: metav1.Now(),
 		}}},
