@@ -44,7 +44,7 @@ type QueuedPodInfo struct {
 func NewPodInfo(pod *corev1.Pod) *PodInfo {
 	// During a resize, a pod counts with the larger of what it asks for and what it has. Only its own status tells that
 	// for pod-level resources.
-	options := resourcehelper.PodResourcesOptions{UseStatusResources: true, InPlacePodLevelResourcesVerticalScalingEnabled: pod.Spec.Resources != nil}
+	options := resourcehelper.PodResourcesOptions{UseStatusResources: statusHasResources(pod), InPlacePodLevelResourcesVerticalScalingEnabled: pod.Spec.Resources != nil}
 	requests := resourcehelper.PodRequests(pod, options)
 	options.NonMissingContainerRequests = corev1.ResourceList{
 		corev1.ResourceCPU:    milliQuantity(defaultMilliCPU),
@@ -59,6 +59,13 @@ func NewPodInfo(pod *corev1.Pod) *PodInfo {
 		Affinity: nodeaffinity.GetRequiredNodeAffinity(pod),
 		Terms:    NewPodTerms(pod),
 	}
+}
+
+// statusHasResources reports whether the pod's status can affect its requests. That of a new pod cannot,
+// and taking it into account is three times the work.
+func statusHasResources(pod *corev1.Pod) bool {
+	s := &pod.Status
+	return len(s.ContainerStatuses) > 0 || len(s.InitContainerStatuses) > 0 || s.Resources != nil || resourcehelper.IsPodResizeInfeasible(pod)
 }
 
 func hostPorts(pod *corev1.Pod) (ports []HostPort) {
