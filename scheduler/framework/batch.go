@@ -3,7 +3,6 @@ package framework
 import (
 	"context"
 	"reflect"
-	"slices"
 	"weak"
 )
 
@@ -13,7 +12,7 @@ type SignPlugin interface {
 	Plugin
 	// Sign returns everything except the NodeInfo that Filter and Score depend on, directly or
 	// through PreFilter and PreScore. It is called after PreFilter. Signatures are compared with
-	// reflect.DeepEqual, and must not be modified afterwards. nil means that the pod reuses nothing.
+	// reflect.DeepEqual, and must not be modified afterwards.
 	Sign(state *CycleState, pod *PodInfo, snapshot *Snapshot) any
 }
 
@@ -63,7 +62,7 @@ func (f *Framework) batchOf(state *CycleState, pod *PodInfo, snapshot *Snapshot,
 	for i, p := range f.signers {
 		signature[i] = p.Sign(state, pod, snapshot)
 	}
-	if slices.Contains(signature, nil) || !reflect.DeepEqual(signature, b.signature) {
+	if !reflect.DeepEqual(signature, b.signature) {
 		b.signature = signature
 		b.generation++
 	}

@@ -9,13 +9,10 @@ import (
 	"skiff/scheduler/framework"
 )
 
-// signer signs a pod with its CPU request, if it has one.
+// signer signs a pod with its CPU request.
 type signer struct{ *plugin }
 
 func (signer) Sign(_ *framework.CycleState, pod *framework.PodInfo, _ *framework.Snapshot) any {
-	if pod.Requests.MilliCPU == 0 {
-		return nil
-	}
 	return pod.Requests.MilliCPU
 }
 
@@ -48,9 +45,6 @@ func TestOnlyResultsOfSignPluginsAreReused(t *testing.T) {
 	cycle(2, "S.filter")
 	delete(signed.filter, "a")
 	cycle(2, "S.filter O.filter S.filter O.filter S.filter", 33, 44)
-	for range 2 {
-		cycle(0, "S.filter O.filter S.filter O.filter S.filter", 33, 44)
-	}
 	runtime.KeepAlive(kept)
 }
 

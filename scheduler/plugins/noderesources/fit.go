@@ -87,11 +87,8 @@ func leastAllocatedScore(used, capacity int64) (int64, bool) {
 }
 
 // Sign implements framework.SignPlugin.
-func (Fit) Sign(_ *framework.CycleState, pod *framework.PodInfo, _ *framework.Snapshot) any {
-	if len(pod.Requests.Scalar) > 0 {
-		return nil // what provides an extended resource can change while the node does not
-	}
-	return [...]framework.Resource{pod.Requests, pod.NonZero}
+func (Fit) Sign(state *framework.CycleState, pod *framework.PodInfo, _ *framework.Snapshot) any {
+	return [...]any{&pod.Requests, &pod.NonZero, deviceClasses(state, pod)}
 }
 
 // IsSchedulableAfter implements framework.QueueingHintPlugin.
