@@ -27,7 +27,11 @@ func (w *worker) admit() bool {
 			return false
 		}
 		if r := w.m.checkAdmission(w.pod, node); r != nil {
-			w.reject(r)
+			if w.m.fitsSoon(w.pod, node, r) {
+				w.wake(time.Now().Add(roomRetry))
+			} else {
+				w.reject(r)
+			}
 			return false
 		}
 	}

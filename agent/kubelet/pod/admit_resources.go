@@ -5,9 +5,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/types"
 	resourcehelper "k8s.io/component-helpers/resource"
 )
 
@@ -37,8 +39,26 @@ func (m *Manager) fits(pod *corev1.Pod, node *corev1.Node, others []*corev1.Pod)
 	return nil
 }
 
+// roomRetry is how often a pod looks whether the pods whose room it was given have ended.
+const roomRetry = 200 * time.Millisecond
+
+// fitsSoon reports whether a rejected pod only lacks the resources of pods that are gone from the API, but are still being
+// stopped. The scheduler has to count these as free.
+func (m *Manager) fitsSoon(pod *corev1.Pod, node *corev1.Node, r *rejection) bool {
+	if !strings.HasPrefix(r.reason, reasonOutOf) {
+		return false
+	}
+	gone := map[types.UID]bool{}
+	m.eachWorker(func(w *worker) { gone[w.uid] = !w.wanted.Load() })
+	staying := slices.DeleteFunc(m.admittedPods(pod), func(other *corev1.Pod) bool { return gone[other.UID] })
+	return m.fits(pod, node, staying) == nil
+}
+
+// reasonOutOf and the name of a resource are the reason of a pod for which there is not enough of it.
+const reasonOutOf = "OutOf"
+
 func insufficient(name corev1.ResourceName, want, used, capacity int64) *rejection {
-	return &rejection{"OutOf" + string(name), fmt.Sprintf("Node didn't have enough resource: %s, requested: %d, used: %d, capacity: %d", name, want, used, capacity)}
+	return &rejection{reasonOutOf + string(name), fmt.Sprintf("Node didn't have enough resource: %s, requested: %d, used: %d, capacity: %d", name, want, used, capacity)}
 }
 
 // amount returns the quantity of a resource in list, in the scheduler's units.

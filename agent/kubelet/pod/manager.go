@@ -192,6 +192,11 @@ func (m *Manager) Remove(pod *corev1.Pod) {
 		m.removeMirror(pod)
 		return
 	}
+	m.mu.Lock()
+	if w := m.workers[pod.UID]; w != nil {
+		w.wanted.Store(false)
+	}
+	m.mu.Unlock()
 	m.notify(pod.UID, func(w *worker) {
 		if w.pod == nil {
 			w.pod = pod

@@ -93,7 +93,7 @@ type worker struct {
 	terminationMessages map[string]string
 
 	snapshot atomic.Pointer[snapshot]
-	// wanted is true once the manager was given the pod, which the worker may not have seen yet.
+	// wanted is true from Update until Remove, also before the worker has processed them.
 	wanted atomic.Bool
 }
 
