@@ -11,6 +11,8 @@ import (
 type Memory struct {
 	Total, Free, Anon, File, InactiveFile uint64
 	SwapTotal, SwapFree                   uint64
+	// HugePages is set aside for huge pages, whether they are in use or not.
+	HugePages uint64
 }
 
 // ReadMemory reads /proc/meminfo.
@@ -31,6 +33,8 @@ func parseMemory(meminfo []byte) (m Memory, err error) {
 			m.File += n
 		case "Inactive(file)":
 			m.InactiveFile = n
+		case "Hugetlb":
+			m.HugePages = n
 		case "SwapTotal":
 			m.SwapTotal = n
 		case "SwapFree":
@@ -60,5 +64,5 @@ func (m Memory) WorkingSet() uint64 {
 	return min(usage-min(usage, m.InactiveFile), m.Total)
 }
 
-// Available is the rest, of which the kubelet's memory.available signal consists.
-func (m Memory) Available() uint64 { return m.Total - m.WorkingSet() }
+// Available is the rest without the huge pages, of which the kubelet's memory.available signal consists.
+func (m Memory) Available() uint64 { return m.Total - min(m.WorkingSet()+m.HugePages, m.Total) }

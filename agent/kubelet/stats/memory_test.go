@@ -23,3 +23,11 @@ AnonPages:         61440 kB
 		t.Error("an empty file was accepted")
 	}
 }
+
+// TestHugePagesAreNotAvailable checks that pods are evicted before the kernel runs out of normal pages.
+func TestHugePagesAreNotAvailable(t *testing.T) {
+	m, err := parseMemory([]byte("MemTotal: 1000 kB\nAnonPages: 100 kB\nAnonHugePages: 50 kB\nHugetlb: 600 kB\n"))
+	if err != nil || m.Available() != 300<<10 || m.WorkingSet() != 100<<10 {
+		t.Errorf("%+v, %v", m, err)
+	}
+}

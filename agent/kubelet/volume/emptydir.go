@@ -87,31 +87,35 @@ func (m *Manager) memoryOptions(pod *corev1.Pod, v *corev1.Volume) string {
 	return "size=" + strconv.FormatInt(size, 10)
 }
 
-// hugepageSize returns the medium's huge page size, or else the only size that the pod requests.
+// hugepageSize returns the medium's huge page size, or else the only size that the pod requests. The pod must request it,
+// because not all kernels can limit huge pages, and it would take those of others.
 func hugepageSize(pod *corev1.Pod, medium corev1.StorageMedium) (string, error) {
+	var wanted, found int64
 	if size, ok := strings.CutPrefix(string(medium), string(corev1.StorageMediumHugePagesPrefix)); ok {
 		q, err := quantity.Parse(size)
 		if err != nil {
 			return "", fmt.Errorf("huge page size %q: %w", size, err)
 		}
-		return strconv.FormatInt(q.Value(), 10), nil
+		wanted = q.Value()
 	}
-	requests := resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{})
-	found := ""
-	for name := range requests {
-		if size, ok := strings.CutPrefix(string(name), corev1.ResourceHugePagesPrefix); ok {
-			if found != "" {
-				return "", fmt.Errorf("medium %q needs exactly one huge page size in the pod's requests", medium)
-			}
-			q, err := quantity.Parse(size)
-			if err != nil {
-				return "", fmt.Errorf("huge page size %q: %w", size, err)
-			}
-			found = strconv.FormatInt(q.Value(), 10)
+	for name := range resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{ExcludeOverhead: true}) {
+		size, ok := strings.CutPrefix(string(name), corev1.ResourceHugePagesPrefix)
+		if !ok {
+			continue
+		}
+		q, err := quantity.Parse(size)
+		switch {
+		case err != nil:
+			return "", fmt.Errorf("huge page size %q: %w", size, err)
+		case medium != corev1.StorageMediumHugePages && q.Value() != wanted:
+		case found != 0 && found != q.Value():
+			return "", fmt.Errorf("medium: %s can't be used if container requests multiple huge page sizes", medium)
+		default:
+			found = q.Value()
 		}
 	}
-	if found == "" {
-		return "", fmt.Errorf("medium %q needs a huge page size in the pod's requests", medium)
+	if found == 0 {
+		return "", fmt.Errorf("medium %s: hugePages storage requested, but there is no resource request for huge pages", medium)
 	}
-	return found, nil
+	return strconv.FormatInt(found, 10), nil
 }
