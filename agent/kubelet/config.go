@@ -14,6 +14,7 @@ import (
 	"skiff/agent/kubelet/eviction"
 	"skiff/agent/kubelet/image"
 	"skiff/agent/kubelet/image/provider"
+	"skiff/agent/kubelet/resourcemanager"
 	"skiff/internal/tlsconfig"
 )
 
@@ -98,8 +99,14 @@ type Options struct {
 	NoCPULimits bool
 	// MaxPods limits the number of pods. 0 means DefaultMaxPods.
 	MaxPods int
-	// Reserved is subtracted from the node's capacity to get its allocatable resources.
+	// Reserved is subtracted from the node's capacity to get its allocatable resources. It may contain ResourcePIDs.
 	Reserved corev1.ResourceList
+	// ReservedCgroups are limited to their parts of Reserved.
+	ReservedCgroups []ReservedCgroup
+	// NoAllocatableLimit lets all pods together use what is reserved as well.
+	NoAllocatableLimit bool
+	// Policies give containers CPUs and memory of their own.
+	Policies resourcemanager.Options
 	// AllowedUnsafeSysctls are sysctls that pods may set in addition to the safe ones. They are
 	// names, or prefixes ending in *.
 	AllowedUnsafeSysctls []string

@@ -64,10 +64,10 @@ func (k *Kubelet) imageSpace(ctx context.Context) (free, capacity int64, err err
 }
 
 // podMemory returns the memory that all pods together use, and the limit of their cgroup. There is none if all memory is
-// reserved.
+// reserved, or if that is not enforced.
 func (k *Kubelet) podMemory() (used, limit int64, ok bool) {
 	limit = k.resources.cgroup().Memory
-	if k.cgroups == nil || limit <= 0 {
+	if k.cgroups == nil || limit <= 0 || k.resources.unenforced {
 		return 0, 0, false
 	}
 	read := k.cgroups.Reader()

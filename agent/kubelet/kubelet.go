@@ -25,6 +25,7 @@ import (
 	"skiff/agent/kubelet/objects"
 	"skiff/agent/kubelet/pod"
 	"skiff/agent/kubelet/podcertificate"
+	"skiff/agent/kubelet/resourcemanager"
 	"skiff/agent/kubelet/rootdir"
 	"skiff/agent/kubelet/trustbundle"
 	"skiff/agent/kubelet/userns"
@@ -66,6 +67,8 @@ type Kubelet struct {
 	volumes      *volume.Manager
 	localVolumes *localvolume.Manager
 	pods         *pod.Manager
+	// resourceManager is nil if the node has none of its policies.
+	resourceManager *resourcemanager.Manager
 	// eviction and imageCollector free resources when they run out.
 	eviction       *eviction.Manager
 	imageCollector *image.Collector
@@ -107,15 +110,12 @@ func New(cfg Config, deps Deps) (*Kubelet, error) {
 	if err != nil {
 		return nil, fmt.Errorf("kubelet: inspect the machine: %w", err)
 	}
-	k.resources = &nodeResources{machine: machine, maxPods: cfg.Options.MaxPods, reserved: cfg.Options.Reserved, eviction: cfg.Options.Eviction, dir: cfg.DataDir}
+	k.resources = &nodeResources{machine: machine, maxPods: cfg.Options.MaxPods, reserved: cfg.Options.Reserved, unenforced: cfg.Options.NoAllocatableLimit, eviction: cfg.Options.Eviction, dir: cfg.DataDir}
 	if k.users, err = userns.New(k.podsDir()); err != nil {
 		return nil, fmt.Errorf("kubelet: %w", err)
 	}
-	cg := cfg.Cgroup
-	cg.NoCPULimits, cg.PodMaxPIDs = cfg.Options.NoCPULimits, cfg.Options.PodMaxPIDs
-	if k.cgroups, err = cgroup.New(cg, k.log); err != nil {
-		k.log.Warn("cannot use cgroups, pod resources are not limited", "err", err)
-		k.cgroups = nil
+	if err := errors.Join(k.makeCgroups(), k.makeResourceManager()); err != nil {
+		return nil, err
 	}
 	if err := container.PruneLogLinks(cfg.logLinkDir()); err != nil {
 		k.log.Warn("cannot remove links to deleted logs", "err", err)
@@ -179,11 +179,16 @@ func (k *Kubelet) Run(ctx context.Context) error {
 	defer k.events.stop()
 	k.events.node(corev1.EventTypeNormal, "Starting", "Starting kubelet.")
 	k.enforceNodeAllocatable()
+	k.enforceReserved()
+	k.checkSwap()
 	k.eviction.Observe(ctx)
 	for _, run := range []func(context.Context) error{
 		k.pods.Run, k.nodeStatus.run, k.nodeLease.run, k.watchPods, k.resyncOnRecovery, k.rotator.Run, k.runPlugins, k.runDevices, k.eviction.Run, k.imageCollector.Run,
 	} {
 		g.Go(func() error { return ignoreCanceled(ctx, run(ctx)) })
+	}
+	if k.resourceManager != nil {
+		g.Go(func() error { return ignoreCanceled(ctx, k.resourceManager.Run(ctx)) })
 	}
 	if k.deps.Certificate != nil && k.cfg.Port > 0 {
 		g.Go(func() error { return ignoreCanceled(ctx, k.api.run(ctx, k.cfg, k.apiConfig(), k.events)) })
@@ -195,19 +200,6 @@ func (k *Kubelet) Run(ctx context.Context) error {
 	k.trustBundles.Close()
 	k.certificates.Close()
 	return err
-}
-
-// enforceNodeAllocatable limits all pods together to the node's allocatable resources.
-func (k *Kubelet) enforceNodeAllocatable() {
-	if k.cgroups == nil {
-		return
-	}
-	if err := k.cgroups.Setup(k.resources.cgroup()); err != nil {
-		k.events.node(corev1.EventTypeWarning, "FailedNodeAllocatableEnforcement", fmt.Sprintf("Failed to update Node Allocatable Limits: %v", err))
-		k.log.Warn("cannot set up all pod cgroups", "err", err)
-		return
-	}
-	k.events.node(corev1.EventTypeNormal, "NodeAllocatableEnforced", "Updated Node Allocatable limit across pods")
 }
 
 // ignoreCanceled returns nil instead of err if ctx was canceled.
@@ -257,13 +249,13 @@ func (k *Kubelet) makeManagers() {
 			k.pods.Containers(func(_ *corev1.Pod, _ string, c pod.Container) { fn(c.ID, c.LogPath) })
 		},
 	})
-	k.pods = pod.NewManager(pod.Config{
+	k.pods = pod.NewManager(k.withResourceManager(pod.Config{
 		Client: k.deps.Client, Runtime: k.deps.Runtime, RuntimeName: k.runtime.name, Images: k.imageManager, Node: node, Volumes: k.volumes,
 		RuntimeClasses: classes, Objects: k.objects, Cgroups: k.cgroups, Devices: k.devices, Events: recorder, GetNode: k.node.get,
 		AllowedUnsafeSysctls: k.cfg.Options.AllowedUnsafeSysctls, ReservedPorts: k.cfg.ReservedPorts,
 		Features: k.runtime.features, NetworkReady: k.runtime.networkReady, Started: k.rotator.Started, SandboxDir: k.deps.SandboxDir, Log: k.log,
 		Pressure: func(p *corev1.Pod) string { return k.eviction.Admit(p) },
-	})
+	}))
 }
 
 // NodeIPs returns the node's addresses.

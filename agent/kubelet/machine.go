@@ -40,7 +40,7 @@ func readMachineInfo() (machineInfo, error) {
 	if m.memory, m.swap, err = readMeminfo("/proc/meminfo"); err != nil {
 		return m, err
 	}
-	m.cores, m.sockets = topology("/sys/devices/system/cpu")
+	m.cores, m.sockets = countCores("/sys/devices/system/cpu")
 	var uts unix.Utsname
 	if err := unix.Uname(&uts); err != nil {
 		return m, fmt.Errorf("uname: %w", err)
@@ -53,8 +53,8 @@ func readMachineInfo() (machineInfo, error) {
 	return m, nil
 }
 
-// topology counts the physical cores and sockets of the CPUs.
-func topology(dir string) (cores, sockets int) {
+// countCores counts the physical cores and sockets of the CPUs.
+func countCores(dir string) (cores, sockets int) {
 	paths, _ := filepath.Glob(filepath.Join(dir, "cpu[0-9]*", "topology")) // cannot fail
 	coreIDs, socketIDs := map[string]bool{}, map[string]bool{}
 	for _, p := range paths {

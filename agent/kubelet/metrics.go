@@ -47,5 +47,8 @@ func (k *Kubelet) collectors() []prometheus.Collector {
 	if k.deps.Certificate != nil {
 		list = append(list, certificateTTL(k.deps.Certificate))
 	}
+	if k.resourceManager != nil {
+		list = append(list, k.resourceManager)
+	}
 	return append(list, k.deps.Collectors...)
 }

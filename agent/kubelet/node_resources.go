@@ -12,12 +12,17 @@ import (
 	"skiff/agent/kubelet/stats"
 )
 
+// ResourcePIDs are process IDs. They can be reserved, but are not part of a node's status.
+const ResourcePIDs corev1.ResourceName = "pid"
+
 // nodeResources computes the node's capacity and allocatable resources.
 type nodeResources struct {
 	machine machineInfo
 	maxPods int
 	// reserved are the resources that are not available to pods.
 	reserved corev1.ResourceList
+	// unenforced is true if the cgroup of all pods includes them nevertheless.
+	unenforced bool
 	// eviction has the thresholds below which pods are evicted.
 	eviction eviction.Config
 	// dir is a directory on the file system that counts as ephemeral storage.
@@ -82,10 +87,17 @@ func (n *nodeResources) usable() corev1.ResourceList {
 
 // cgroup returns the limits for all pods together.
 func (n *nodeResources) cgroup() cgroup.Resources {
-	out := n.usable()
-	return cgroup.Resources{CPUShares: cgroup.MilliCPUToShares(out.Cpu().MilliValue()), Memory: out.Memory().Value(), PIDs: podPIDs(stats.MaxThreads())}
+	out, all := n.capacity(), stats.MaxThreads()
+	pids := podPIDs(all)
+	if !n.unenforced {
+		out = n.usable()
+		if reserved, ok := n.reserved[ResourcePIDs]; ok && all > 0 {
+			pids = max(all-reserved.Value(), 1)
+		}
+	}
+	return cgroup.Resources{CPUShares: cgroup.MilliCPUToShares(out.Cpu().MilliValue()), Memory: out.Memory().Value(), PIDs: pids, Hugepages: cgroup.HugepageLimits(out)}
 }
 
-// podPIDs returns how many of all processes and threads the pods together may have. The rest is
+// podPIDs returns how many of all processes and threads the pods together may have by default. The rest is
 // reserved for the machine. Otherwise, nobody could log in to stop a pod that uses them all up.
 func podPIDs(all int64) int64 { return all - max(all/10, min(all/2, 512)) }

@@ -109,6 +109,9 @@ func (k *Kubelet) makeDevices() {
 // runDevices serves device plugins and the pod resources API until ctx is canceled.
 func (k *Kubelet) runDevices(ctx context.Context) error {
 	resources := podresources.Server{Pods: k.pods.Active, Devices: k.devices}
+	if k.resourceManager != nil {
+		resources.Assignments = k.resourceManager
+	}
 	var g errgroup.Group
 	for what, run := range map[string]func(context.Context) error{
 		"device plugins cannot register":         k.devices.Run,

@@ -3,10 +3,8 @@ package cli
 import (
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/urfave/cli/v2"
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/component-helpers/node/util/sysctl"
 
@@ -24,15 +22,13 @@ const (
 	flagMaxPods        = "max-pods"
 	flagLogMaxSize     = "container-log-max-size"
 	flagLogMaxFiles    = "container-log-max-files"
-	flagKubeReserved   = "kube-reserved"
-	flagSystemReserved = "system-reserved"
 	flagUnsafeSysctls  = "allowed-unsafe-sysctls"
 )
 
 // kubeletFlags returns the flags that have the same names as upstream's kubelet flags or
 // configuration fields.
 func kubeletFlags() []cli.Flag {
-	return append([]cli.Flag{
+	return slices.Concat([]cli.Flag{
 		&cli.BoolFlag{Name: "seccomp-default", Value: true, Usage: "use the runtime's default seccomp profile for containers that do not set one", EnvVars: env("seccomp-default")},
 		stringFlag(flagPodMaxPIDs, strconv.Itoa(kubelet.DefaultPodMaxPIDs), "maximum number of processes and threads in a pod, -1 for no limit"),
 		stringFlag(flagVerifyImages, string(image.NeverVerifyPreloadedImages), "images already on the node for which a pod still needs credentials: "+image.PolicyNames()),
@@ -40,13 +36,11 @@ func kubeletFlags() []cli.Flag {
 		stringFlag(flagProviderConfig, "", "file with a CredentialProviderConfig: plugins that get credentials for registries"),
 		stringFlag(flagProviderBinDir, "", "directory with the executables of these plugins"),
 		stringFlag(flagMaxPods, strconv.Itoa(kubelet.DefaultMaxPods), "maximum number of pods on this node"),
-		listFlag(flagKubeReserved, "resource to keep free for Skiff, RESOURCE=QUANTITY: "+strings.Join(reservable, ", ")),
-		listFlag(flagSystemReserved, "resource to keep free for other programs on this box, like "+flagKubeReserved),
 		listFlag(flagUnsafeSysctls, "sysctl that pods may set in addition to the safe ones: NAME, or PREFIX*"),
 		&cli.BoolFlag{Name: "cpu-cfs-quota", Value: true, Usage: "enforce the CPU limits of containers", EnvVars: env("cpu-cfs-quota")},
 		stringFlag(flagLogMaxSize, resource.NewQuantity(kubelet.DefaultLogMaxSize, resource.BinarySI).String(), "size at which a container's log is rotated"),
 		stringFlag(flagLogMaxFiles, strconv.Itoa(kubelet.DefaultLogMaxFiles), "how many files of a container's log to keep, 2 or more"),
-	}, evictionFlags()...)
+	}, reservedFlags(), policyFlags(), evictionFlags())
 }
 
 func (p *parser) kubelet() kubelet.Options {
@@ -55,7 +49,6 @@ func (p *parser) kubelet() kubelet.Options {
 		PodMaxPIDs:        int64(p.number(flagPodMaxPIDs)),
 		NoCPULimits:       !p.Bool("cpu-cfs-quota"),
 		MaxPods:           p.number(flagMaxPods),
-		Reserved:          p.reserved(),
 		LogMaxSize:        p.logSize(),
 		LogMaxFiles:       p.number(flagLogMaxFiles),
 		ImageVerification: image.Verification{Policy: image.Policy(p.String(flagVerifyImages)), Allowlist: p.list(flagImageAllowlist)},
@@ -86,6 +79,8 @@ func (p *parser) kubelet() kubelet.Options {
 		p.badf(flagImageAllowlist, "%w", err)
 	}
 	k.CredentialProviders = p.credentialProviders()
+	p.reserved(&k)
+	p.policies(&k)
 	p.freeResources(&k)
 	return k
 }
@@ -104,27 +99,6 @@ func (p *parser) credentialProviders() *provider.Providers {
 		p.badf(flagProviderConfig, "%w", err)
 	}
 	return providers
-}
-
-// reservable are the resources that can be kept free.
-var reservable = []string{string(corev1.ResourceCPU), string(corev1.ResourceMemory), string(corev1.ResourceEphemeralStorage)}
-
-// reserved returns the sum of the resources that are kept free for Skiff and for other programs.
-func (p *parser) reserved() corev1.ResourceList {
-	sum := corev1.ResourceList{}
-	for _, flag := range []string{flagKubeReserved, flagSystemReserved} {
-		for _, s := range p.list(flag) {
-			name, text, _ := strings.Cut(s, "=")
-			q, err := resource.ParseQuantity(text)
-			if !slices.Contains(reservable, name) || err != nil || q.Sign() < 0 {
-				p.badf(flag, "invalid resource %q; use one like memory=100Mi, of %s", s, strings.Join(reservable, ", "))
-				continue
-			}
-			q.Add(sum[corev1.ResourceName(name)])
-			sum[corev1.ResourceName(name)] = q
-		}
-	}
-	return sum
 }
 
 // logSize returns the size in bytes at which logs are rotated.

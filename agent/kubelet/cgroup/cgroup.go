@@ -34,6 +34,8 @@ type Config struct {
 	Name string
 	// NoCPULimits disables CFS quotas.
 	NoCPULimits bool
+	// HasExclusiveCPUs, if not nil, reports whether a pod has CPUs of its own. It has no CFS quota then.
+	HasExclusiveCPUs func(*corev1.Pod) bool
 	// PodMaxPIDs limits the number of processes and threads of each pod. 0 or less means no limit.
 	PodMaxPIDs int64
 }
@@ -49,6 +51,8 @@ type Manager struct {
 	unified  bool
 	noQuota  bool
 	podPIDs  int64
+	// exclusive is Config.HasExclusiveCPUs.
+	exclusive func(*corev1.Pod) bool
 	// dirs maps the controllers that are used for pods to their cgroup v1 mount points.
 	dirs map[string]string
 	// mounts are all mount points, because the container runtime also creates pod cgroups in
@@ -62,7 +66,7 @@ type Manager struct {
 func New(cfg Config, log *slog.Logger) (*Manager, error) {
 	m := &Manager{
 		root: cmp.Or(cfg.Root, "/sys/fs/cgroup"), kubePods: path.Join("/", cmp.Or(cfg.Name, "kubepods")),
-		noQuota: cfg.NoCPULimits, podPIDs: max(cfg.PodMaxPIDs, 0), dirs: map[string]string{}, log: log,
+		noQuota: cfg.NoCPULimits, exclusive: cfg.HasExclusiveCPUs, podPIDs: max(cfg.PodMaxPIDs, 0), dirs: map[string]string{}, log: log,
 	}
 	if data, err := os.ReadFile(filepath.Join(m.root, "cgroup.controllers")); err == nil {
 		m.unified, m.mounts = true, []string{m.root}
@@ -177,6 +181,8 @@ func (m *Manager) podResources(pod *corev1.Pod, qos corev1.PodQOSClass) Resource
 	r := PodResources(pod, qos)
 	if m.noQuota {
 		r.CPUQuota = 0
+	} else if m.exclusive != nil && m.exclusive(pod) {
+		r.CPUQuota = NoQuota
 	}
 	return r
 }

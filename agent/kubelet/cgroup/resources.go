@@ -26,6 +26,10 @@ const (
 	milliCPUPerCPU = 1000
 )
 
+// NoQuota removes a CPU quota. Containers with CPUs of their own cannot use more anyway, and the kernel would throttle
+// them now and then because it counts inexactly.
+const NoQuota = -1
+
 // Resources are the limits of a cgroup. A zero value keeps the kernel's default.
 type Resources struct {
 	// CPUShares is the CPU weight in cgroup v1 shares (1024 per CPU).
@@ -177,7 +181,7 @@ func (m *Manager) applyV2(cg string, r Resources) error {
 		errs = append(errs, write(dir, "cpu.weight", strconv.FormatInt(SharesToWeight(r.CPUShares), 10)))
 	}
 	if r.CPUQuota != 0 {
-		errs = append(errs, write(dir, "cpu.max", fmt.Sprintf("%d %d", r.CPUQuota, r.CPUPeriod)))
+		errs = append(errs, write(dir, "cpu.max", fmt.Sprintf("%s %d", m.limitText(r.CPUQuota), r.CPUPeriod)))
 	}
 	if r.Memory != 0 {
 		errs = append(errs, write(dir, "memory.max", strconv.FormatInt(r.Memory, 10)))

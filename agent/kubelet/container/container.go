@@ -120,6 +120,8 @@ func (n *Node) ContainerConfig(ctx context.Context, r Request) (*runtimeapi.Cont
 		Tty:         c.TTY,
 		Linux:       &runtimeapi.LinuxContainerConfig{Resources: n.resources(pod, c), SecurityContext: sc},
 	}
+	set := n.cpuset(pod, c)
+	cfg.Linux.Resources.CpusetCpus, cfg.Linux.Resources.CpusetMems = set.CPUs, set.Mems
 	if c.Lifecycle != nil && c.Lifecycle.StopSignal != nil {
 		cfg.StopSignal = runtimeapi.Signal(runtimeapi.Signal_value[string(*c.Lifecycle.StopSignal)])
 	}

@@ -42,6 +42,8 @@ type Node struct {
 	// containers without limits.
 	Allocatable      func() corev1.ResourceList
 	EnforceCPULimits bool
+	// Cpuset, if not nil, returns where a container runs.
+	Cpuset func(pod types.UID, container string) Cpuset
 	// SeccompDefault applies the runtime's default seccomp profile to containers that specify none.
 	SeccompDefault bool
 	Cgroups        *cgroup.Manager

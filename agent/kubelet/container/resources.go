@@ -37,6 +37,9 @@ func (n *Node) resources(pod *corev1.Pod, c *corev1.Container) *runtimeapi.Linux
 	if n.EnforceCPULimits {
 		out.CpuPeriod = cgroup.DefaultPeriod
 		out.CpuQuota = cgroup.MilliCPUToQuota(cpuLimit, cgroup.DefaultPeriod)
+		if n.cpuset(pod, c).Exclusive {
+			out.CpuQuota = cgroup.NoQuota
+		}
 	}
 	if n.Cgroups != nil {
 		n.limitMemory(pod, c, out, n.Cgroups.Unified(), n.Cgroups.LimitsSwap())

@@ -15,6 +15,7 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/pluginwatcher"
+	"skiff/agent/kubelet/topology"
 )
 
 const (
@@ -44,13 +45,20 @@ type allocation struct {
 func (m *Manager) Allocate(ctx context.Context, pod *corev1.Pod) error {
 	for _, list := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
 		for i := range list {
-			limits := list[i].Resources.Limits
-			for _, name := range slices.Sorted(maps.Keys(limits)) {
-				count := limits[name]
-				if err := m.allocate(ctx, request{pod, &list[i], string(name), int(count.Value())}); err != nil {
-					return err
-				}
+			if err := m.AllocateContainer(ctx, pod, &list[i], 0); err != nil {
+				return err
 			}
+		}
+	}
+	return nil
+}
+
+// AllocateContainer is Allocate for one container. It prefers devices on the given NUMA nodes.
+func (m *Manager) AllocateContainer(ctx context.Context, pod *corev1.Pod, c *corev1.Container, nodes topology.Mask) error {
+	for _, name := range slices.Sorted(maps.Keys(c.Resources.Limits)) {
+		count := c.Resources.Limits[name]
+		if err := m.allocate(ctx, request{pod, c, string(name), int(count.Value()), nodes}); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -72,6 +80,8 @@ type request struct {
 	container *corev1.Container
 	resource  string
 	count     int
+	// nodes are the NUMA nodes whose devices are preferred.
+	nodes topology.Mask
 }
 
 func (m *Manager) allocate(ctx context.Context, r request) error {
@@ -118,25 +128,34 @@ type freeDevices struct{ reusable, available []string }
 func (m *Manager) candidates(r request) (*plugin, freeDevices, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	known := m.resources[r.resource]
-	if known == nil || r.count == 0 || m.pods[r.pod.UID][r.container.Name][r.resource] != nil {
+	if m.resources[r.resource] == nil || r.count == 0 || m.pods[r.pod.UID][r.container.Name][r.resource] != nil {
 		return nil, freeDevices{}, nil
 	}
-	p := known.plugin()
-	if p == nil && (len(known.plugins) > 0 || known.stopped.IsZero() && time.Since(m.created) < stopGrace) {
-		return nil, freeDevices{}, notListed(r.resource)
-	}
-	if p == nil {
-		return nil, freeDevices{}, fmt.Errorf("no healthy devices present; cannot allocate unhealthy devices %s: its device plugin is not running", r.resource)
-	}
-	if p.healthy == 0 {
-		return nil, freeDevices{}, fmt.Errorf("no healthy devices present; cannot allocate unhealthy devices %s", r.resource)
+	p, err := m.usablePlugin(r.resource)
+	if err != nil {
+		return nil, freeDevices{}, err
 	}
 	free := m.free(r, p)
 	if n := len(free.available) + len(free.reusable); n < r.count {
 		return nil, free, fmt.Errorf("requested number of devices unavailable for %s. Requested: %d, Available: %d", r.resource, r.count, n)
 	}
 	return p, free, nil
+}
+
+// usablePlugin returns the plugin of a known resource if it has healthy devices. m.mu must be held.
+func (m *Manager) usablePlugin(resource string) (*plugin, error) {
+	known := m.resources[resource]
+	p := known.plugin()
+	if p == nil && (len(known.plugins) > 0 || known.stopped.IsZero() && time.Since(m.created) < stopGrace) {
+		return nil, notListed(resource)
+	}
+	if p == nil {
+		return nil, fmt.Errorf("no healthy devices present; cannot allocate unhealthy devices %s: its device plugin is not running", resource)
+	}
+	if p.healthy == 0 {
+		return nil, fmt.Errorf("no healthy devices present; cannot allocate unhealthy devices %s", resource)
+	}
+	return p, nil
 }
 
 // free returns the healthy devices that the container can get. m.mu must be held.
@@ -169,7 +188,7 @@ func (m *Manager) free(r request, p *plugin) freeDevices {
 	}
 	slices.Sort(free.reusable)
 	slices.Sort(free.available)
-	return free
+	return free.near(r, p)
 }
 
 // endsBefore reports whether the named container has ended when the other one starts, which is so for init

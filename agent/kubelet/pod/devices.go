@@ -46,9 +46,9 @@ const deviceRetry = 10 * time.Second
 // reasonDevices is why the containers of a pod that has run before are waiting.
 const reasonDevices = "WaitingForDevices"
 
-// hasDevices reports whether the pod has its devices. If not, it starts their allocation.
+// hasDevices reports whether the pod has its devices, and the CPUs and memory that it gets for itself. If not, it starts their allocation.
 func (w *worker) hasDevices() bool {
-	if w.allocated || !w.m.wantsDevices(w.pod) {
+	if w.allocated || !w.m.wantsDevices(w.pod) && !w.m.cfg.ResourceManager.Manages(w.pod) {
 		w.allocated = true
 		return true
 	}
@@ -57,8 +57,9 @@ func (w *worker) hasDevices() bool {
 	}
 	pod, m := w.pod, w.m
 	w.begin(opDevices, "", func(ctx context.Context) func(*worker) {
-		err := m.cfg.Devices.Allocate(ctx, pod)
-		return func(w *worker) { w.endDevices(err) }
+		frees := m.freesAssignments()
+		err := m.cfg.ResourceManager.Allocate(ctx, pod)
+		return func(w *worker) { w.endAssignment(err, frees) }
 	})
 	return false
 }

@@ -58,6 +58,8 @@ type world struct {
 	cgroups *cgroup.Manager
 	static  bool
 	swap    container.SwapBehavior
+	// reservedCPUs turns on the static policy for CPUs.
+	reservedCPUs string
 
 	m      *Manager
 	cancel context.CancelFunc
@@ -168,7 +170,7 @@ func (w *world) start() {
 		Services: func(string) ([]*corev1.Service, error) { return nil, nil }, Warn: func(*corev1.Pod, string, string) {}, Log: log,
 	}
 	cnode.Cgroups, cnode.SwapBehavior, cnode.SwapCapacity = w.cgroups, w.swap, 1<<30
-	w.m = NewManager(Config{
+	w.m = NewManager(w.withPolicy(Config{
 		Client: w.client, Runtime: delayed{w.rt, &w.startDelay, &w.stopDelay}, RuntimeName: "fake", Images: image.New(w.rt, w.events, image.Config{}), Node: cnode,
 		Volumes:        volume.New(volume.Config{PodsDir: cnode.PodsDir, Objects: source, Tokens: volume.ClientTokens(w.client), Claims: volume.ClientClaims(w.client), Mounter: w.mounter, Drivers: []volume.Driver{fullDriver{}}, Node: cnode, Log: log}),
 		RuntimeClasses: ClientRuntimeClasses(w.client), Objects: source, Devices: w.devices, Events: w.events, GetNode: func() (*corev1.Node, error) { return node, nil }, Log: log,
@@ -180,7 +182,7 @@ func (w *world) start() {
 		},
 		Cgroups: w.cgroups, StaticCPUPolicy: w.static, StaticMemoryPolicy: w.static,
 		ReservedPorts: []corev1.ContainerPort{{HostPort: 10250, Protocol: corev1.ProtocolTCP}},
-	})
+	}))
 	factory := informers.New(w.client, informers.Options{})
 	pods := factory.Pods().Informer()
 	pods.AddEventHandler(cache.ResourceEventHandlerFuncs{

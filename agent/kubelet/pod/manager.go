@@ -41,6 +41,8 @@ type Config struct {
 	Events  record.EventRecorder
 	// Devices is nil if the node has no device plugins.
 	Devices Devices
+	// ResourceManager is nil if the node has no policy for CPUs, memory or their topology.
+	ResourceManager ResourceManager
 	// GetNode returns the last known Node object.
 	GetNode func() (*corev1.Node, error)
 	// AllowedUnsafeSysctls are sysctl names, or prefixes ending in *.
@@ -104,6 +106,9 @@ func NewManager(cfg Config) *Manager {
 	ctx, cancel := context.WithCancel(context.Background())
 	if cfg.Devices == nil {
 		cfg.Devices = noDevices{}
+	}
+	if cfg.ResourceManager == nil {
+		cfg.ResourceManager = onlyDevices{cfg.Devices}
 	}
 	m := &Manager{
 		cfg: cfg, ctx: ctx, cancel: cancel, nodeIP: cfg.Node.IPs,

@@ -133,6 +133,7 @@ func (m *Manager) SourcesReady() {
 	}
 	m.mu.Unlock()
 	m.eachWorker(func(w *worker) { w.post(nil) })
+	m.releaseOrphans(known)
 	m.cleanupOrphans(known)
 }
 

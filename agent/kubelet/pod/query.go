@@ -18,6 +18,7 @@ func (w *worker) publish() {
 	s.allocation, s.claim = w.allocation, w.claim()
 	if before := w.snapshot.Load(); s.done && (before == nil || !before.done) {
 		w.m.cfg.Devices.Release(w.uid)
+		w.m.cfg.ResourceManager.Release(w.uid)
 		w.m.DevicesChanged()
 	}
 	if len(w.runtime.sandboxes) > 0 && w.runtime.sandboxes[0].State == sandboxReady {

@@ -186,6 +186,13 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 		grace, _ := strconv.ParseInt(args[2], 10, 64)
 		<-w.m.Evict(pod, Eviction{Signal: "memory.available", Message: strings.Join(args[3:], " "), GracePeriod: grace, Disruption: true})
 		return ""
+	case "reservecpus": // reservecpus LIST: restarts the kubelet with the static policy
+		w.halt()
+		w.reservedCPUs = args[1]
+		w.start()
+		return ""
+	case "cpusets": // cpusets POD
+		return w.cpusets(args[1])
 	case "removedead":
 		w.m.RemoveDeadContainers(ctx)
 		return ""

@@ -1,11 +1,9 @@
-// Package podresources tells monitoring agents on the node, such as exporters of GPU metrics, which devices each
+// Package podresources tells monitoring agents on the node, such as exporters of GPU metrics, which devices, CPUs and memory each
 // container has. It implements upstream's pod resources API (k8s.io/kubelet/pkg/apis/podresources) at the socket
 // kubelet.sock in /var/lib/kubelet/pod-resources: v1, and v1alpha1, which NVIDIA's DCGM exporter uses.
 //
 //	s := podresources.Server{Pods: pods, Devices: devices}
 //	err := s.Run(ctx, "/var/lib/kubelet/pod-resources")
-//
-// No container has CPUs or memory of its own, so the API only contains devices.
 package podresources
 
 import (
@@ -34,12 +32,21 @@ type Devices interface {
 	Allocatable() []*podresourcesv1.ContainerDevices
 }
 
+// Assignments knows the CPUs and the memory that containers have for themselves.
+type Assignments interface {
+	Container(pod types.UID, name string) (cpus []int64, memory []*podresourcesv1.ContainerMemory)
+	// Allocatable returns all that they can get, including what is in use.
+	Allocatable() (cpus []int64, memory []*podresourcesv1.ContainerMemory)
+}
+
 // Server implements podresourcesv1.PodResourcesListerServer.
 type Server struct {
 	podresourcesv1.UnimplementedPodResourcesListerServer
 	// Pods returns the node's pods that have not ended.
 	Pods    func() []*corev1.Pod
 	Devices Devices
+	// Assignments is nil if the node has no policy for them.
+	Assignments Assignments
 }
 
 // Run serves the API at a socket in dir until ctx is canceled. Only root can open it.
@@ -74,7 +81,11 @@ func (s Server) Get(_ context.Context, r *podresourcesv1.GetPodResourcesRequest)
 
 // GetAllocatableResources implements podresourcesv1.PodResourcesListerServer.
 func (s Server) GetAllocatableResources(context.Context, *podresourcesv1.AllocatableResourcesRequest) (*podresourcesv1.AllocatableResourcesResponse, error) {
-	return &podresourcesv1.AllocatableResourcesResponse{Devices: s.Devices.Allocatable()}, nil
+	out := &podresourcesv1.AllocatableResourcesResponse{Devices: s.Devices.Allocatable()}
+	if s.Assignments != nil {
+		out.CpuIds, out.Memory = s.Assignments.Allocatable()
+	}
+	return out, nil
 }
 
 // resources returns the devices of the pod's containers, except for init containers that end.
@@ -90,6 +101,11 @@ func (s Server) resources(pod *corev1.Pod) *podresourcesv1.PodResources {
 	}
 	for i := range pod.Spec.Containers {
 		add(&pod.Spec.Containers[i])
+	}
+	if s.Assignments != nil {
+		for _, c := range out.Containers {
+			c.CpuIds, c.Memory = s.Assignments.Container(pod.UID, c.Name)
+		}
 	}
 	return out
 }

@@ -70,3 +70,24 @@ func TestServer(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+type oneCPU struct{}
+
+func (oneCPU) Container(_ types.UID, name string) ([]int64, []*podresourcesv1.ContainerMemory) {
+	return []int64{1}, []*podresourcesv1.ContainerMemory{{MemoryType: name}}
+}
+
+func (oneCPU) Allocatable() ([]int64, []*podresourcesv1.ContainerMemory) {
+	return []int64{1, 2}, []*podresourcesv1.ContainerMemory{{}}
+}
+
+func TestAssignments(t *testing.T) {
+	s := Server{Devices: oneDevice{}, Assignments: oneCPU{}}
+	c := s.resources(&corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "app"}}}}).Containers[0]
+	if len(c.CpuIds) != 1 || len(c.Memory) != 1 || c.Memory[0].MemoryType != "app" {
+		t.Errorf("the container has %v", c)
+	}
+	if all, err := s.GetAllocatableResources(t.Context(), nil); err != nil || len(all.CpuIds) != 2 || len(all.Memory) != 1 {
+		t.Errorf("GetAllocatableResources: %v, %v", all, err)
+	}
+}

@@ -1,7 +1,8 @@
 // The program kubelet computes the limits of pods and containers with upstream's own code. Package
-// agent/kubelet/container compares them with Skiff's.
+// agent/kubelet/container compares them with Skiff's. With an argument, it runs the CPU, memory and topology managers
+// for agent/kubelet/resourcemanager.
 //
-//	kubelet <question.json >answer.json
+//	kubelet [managers] <question.json >answer.json
 //
 // The functions in question are private, so they are linked by their names. It is a module of its own for
 // the same reasons as upstream.
@@ -66,6 +67,9 @@ func main() {
 }
 
 func run(ctx context.Context) error {
+	if len(os.Args) > 1 {
+		return runManagers(ctx)
+	}
 	var q question
 	if err := json.NewDecoder(os.Stdin).Decode(&q); err != nil {
 		return err

@@ -1,0 +1,30 @@
+package kubelet
+
+import (
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+
+	"skiff/agent/kubelet/stats"
+)
+
+func TestLimitsOfAllPods(t *testing.T) {
+	n := &nodeResources{
+		machine: machineInfo{cpus: 4, memory: 8 << 30, hugepages: corev1.ResourceList{"hugepages-2Mi": resource.MustParse("2Gi")}}, dir: t.TempDir(),
+		reserved: corev1.ResourceList{
+			"cpu": resource.MustParse("1"), "memory": resource.MustParse("1Gi"), "hugepages-2Mi": resource.MustParse("1Gi"), ResourcePIDs: resource.MustParse("100"),
+		},
+	}
+	if r := n.cgroup(); r.CPUShares != 3072 || r.Memory != 5<<30 || r.Hugepages["2MB"] != 1<<30 || r.PIDs != stats.MaxThreads()-100 {
+		t.Errorf("enforced: %+v", r)
+	}
+	n.unenforced = true
+	if r := n.cgroup(); r.CPUShares != 4096 || r.Memory != 8<<30 || r.Hugepages["2MB"] != 2<<30 || r.PIDs != podPIDs(stats.MaxThreads()) {
+		t.Errorf("not enforced: %+v", r)
+	}
+	allocatable := n.allocatable()
+	if _, hasPIDs := allocatable[ResourcePIDs]; hasPIDs || allocatable.Memory().Value() != 5<<30 || allocatable.Cpu().Value() != 3 {
+		t.Errorf("allocatable: %v", allocatable)
+	}
+}
