@@ -25,6 +25,7 @@ import (
 
 	"skiff/agent/kubelet"
 	"skiff/agent/kubelet/cgroup"
+	"skiff/agent/kubelet/rootdir"
 	"skiff/internal/apiclient"
 	"skiff/internal/defaults"
 	"skiff/internal/informers"
@@ -87,6 +88,7 @@ func OpenRuntime(cfg Config) (*Runtime, error) {
 	}
 	conf.Socket = cfg.ContainerdSocket
 	conf.KeepFree = cfg.Kubelet.Options.Eviction.KeepFree(cfg.DataDir, conf.Root)
+	conf.HostPath = rootdir.New(cfg.DataDir, "").Real
 	daemon, err := containerd.New(conf)
 	if err != nil {
 		return nil, err

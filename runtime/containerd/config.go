@@ -76,6 +76,10 @@ type Config struct {
 	// size in bytes and the number of its inodes. If KeepFree is nil, images can fill the disk.
 	KeepFree func(size, inodes int64) (bytes, files int64)
 
+	// HostPath, if not nil, returns where a file is that the description of a CDI device refers to. Drivers write these in
+	// pods, where directories of the node may have other names.
+	HostPath func(path string) string
+
 	// Socket is the path of a socket at which other programs on the box can use containerd; "" for none.
 	Socket string
 

@@ -80,9 +80,14 @@ func (r *runtimeService) ListPodSandbox(ctx context.Context, req *runtimeapi.Lis
 }
 
 func (r *runtimeService) CreateContainer(ctx context.Context, req *runtimeapi.CreateContainerRequest) (*runtimeapi.CreateContainerResponse, error) {
-	return call(ctx, &runtimeapi.CreateContainerRequest{
+	resp, err := call(ctx, &runtimeapi.CreateContainerRequest{
 		PodSandboxId: req.PodSandboxId, Config: req.Config, SandboxConfig: sanitizeSandbox(req.SandboxConfig),
 	}, r.d.services.cri.CreateContainer)
+	if err == nil && len(req.Config.GetCDIDevices()) > 0 && r.d.cfg.HostPath != nil {
+		// After an error, the container stays created, as after a start that was interrupted.
+		err = errgrpc.ToGRPC(r.d.locateCDIFiles(namespaces.WithNamespace(ctx, namespace), resp.ContainerId))
+	}
+	return resp, err
 }
 
 func (r *runtimeService) StartContainer(ctx context.Context, req *runtimeapi.StartContainerRequest) (*runtimeapi.StartContainerResponse, error) {
