@@ -18,6 +18,7 @@ import (
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/device"
+	"skiff/agent/kubelet/dra"
 	"skiff/agent/kubelet/eviction"
 	"skiff/agent/kubelet/image"
 	"skiff/agent/kubelet/localvolume"
@@ -77,6 +78,7 @@ type Kubelet struct {
 	rootDir *rootdir.Dir
 	csi     *csi.Plugin
 	devices *device.Manager
+	claims  *dra.Manager
 	iscsi   *iscsi.Driver
 	// iscsiSessions are the node's sessions with iSCSI targets.
 	iscsiSessions *initiator.Initiator
@@ -254,6 +256,7 @@ func (k *Kubelet) makeManagers() {
 		RuntimeClasses: classes, Objects: k.objects, Cgroups: k.cgroups, Devices: k.devices, Events: recorder, GetNode: k.node.get,
 		AllowedUnsafeSysctls: k.cfg.Options.AllowedUnsafeSysctls, ReservedPorts: k.cfg.ReservedPorts,
 		Features: k.runtime.features, NetworkReady: k.runtime.networkReady, Started: k.rotator.Started, SandboxDir: k.deps.SandboxDir, Log: k.log,
+		Claims:   k.claims,
 		Pressure: func(p *corev1.Pod) string { return k.eviction.Admit(p) },
 	}))
 }

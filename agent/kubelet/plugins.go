@@ -13,6 +13,7 @@ import (
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
 	"skiff/agent/kubelet/device"
+	"skiff/agent/kubelet/dra"
 	"skiff/agent/kubelet/pluginwatcher"
 	"skiff/agent/kubelet/podresources"
 	"skiff/agent/kubelet/rootdir"
@@ -38,6 +39,11 @@ func (k *Kubelet) makePlugins(tokens volume.Tokens) {
 		DriversChanged: func() { k.pods.RetryVolumes() }, InUseChanged: k.nodeStatus.syncSoon, Events: k.events.recorder, Log: k.log,
 	})
 	k.makeDevices()
+	k.claims = dra.New(dra.Config{
+		NodeName: k.cfg.NodeName, Client: k.deps.Client.ResourceV1(), Real: k.rootDir.Real,
+		RecordFile: filepath.Join(k.cfg.DataDir, "claims.json"), BootID: k.resources.machine.bootID,
+		Changed: func() { k.pods.RetryClaims() }, HealthChanged: func(pods []types.UID) { k.pods.HealthChanged(pods) }, Log: k.log,
+	})
 	k.iscsiSessions = initiator.New(iscsi.SessionPrefix(k.podsDir(), k.cfg.NodeName), k.log)
 	if err := k.iscsiSessions.Resume(); err != nil {
 		k.log.Warn("cannot watch the sessions with iSCSI targets", "err", err)
@@ -76,8 +82,10 @@ func (k *Kubelet) runPlugins(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { k.csi.Run(ctx) })
+	k.claims.Resume()
+	defer k.claims.Close()
 	watcher := pluginwatcher.Watcher{Dir: k.rootDir.Registry(), Handlers: map[string]pluginwatcher.Handler{
-		registerapi.CSIPlugin: k.csi, registerapi.DevicePlugin: k.devices,
+		registerapi.CSIPlugin: k.csi, registerapi.DevicePlugin: k.devices, registerapi.DRAPlugin: k.claims,
 	}, Log: k.log}
 	for {
 		err := watcher.Run(ctx)
@@ -108,7 +116,7 @@ func (k *Kubelet) makeDevices() {
 
 // runDevices serves device plugins and the pod resources API until ctx is canceled.
 func (k *Kubelet) runDevices(ctx context.Context) error {
-	resources := podresources.Server{Pods: k.pods.Active, Devices: k.devices}
+	resources := podresources.Server{Pods: k.pods.Active, Devices: k.devices, Claims: k.claims}
 	if k.resourceManager != nil {
 		resources.Assignments = k.resourceManager
 	}

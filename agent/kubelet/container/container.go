@@ -62,6 +62,8 @@ type Request struct {
 	// Devices is what the container needs to use the devices that device plugins have allocated to it, nil if
 	// there are none.
 	Devices *pluginapi.ContainerAllocateResponse
+	// ClaimedDevices are the CDI devices of the container's ResourceClaims.
+	ClaimedDevices []string
 }
 
 // ContainerConfig returns a container's configuration.

@@ -2,7 +2,9 @@ package container
 
 import (
 	"fmt"
+	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 )
 
@@ -33,5 +35,15 @@ func cdiDevices(r Request) []*runtimeapi.CDIDevice {
 	for _, d := range r.Devices.GetCdiDevices() {
 		out = append(out, &runtimeapi.CDIDevice{Name: d.Name})
 	}
+	for _, name := range r.ClaimedDevices {
+		out = append(out, &runtimeapi.CDIDevice{Name: name})
+	}
 	return out
+}
+
+// IsClaimed reports whether the scheduler has created a ResourceClaim for an extended resource of the pod (KEP-5004).
+// The node's capacity and its device plugins are not involved then.
+func IsClaimed(pod *corev1.Pod, resource corev1.ResourceName) bool {
+	s := pod.Status.ExtendedResourceClaimStatus
+	return s != nil && slices.ContainsFunc(s.RequestMappings, func(r corev1.ContainerExtendedResourceRequest) bool { return r.ResourceName == string(resource) })
 }

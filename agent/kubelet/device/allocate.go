@@ -56,6 +56,9 @@ func (m *Manager) Allocate(ctx context.Context, pod *corev1.Pod) error {
 // AllocateContainer is Allocate for one container. It prefers devices on the given NUMA nodes.
 func (m *Manager) AllocateContainer(ctx context.Context, pod *corev1.Pod, c *corev1.Container, nodes topology.Mask) error {
 	for _, name := range slices.Sorted(maps.Keys(c.Resources.Limits)) {
+		if container.IsClaimed(pod, name) {
+			continue
+		}
 		count := c.Resources.Limits[name]
 		if err := m.allocate(ctx, request{pod, c, string(name), int(count.Value()), nodes}); err != nil {
 			return err

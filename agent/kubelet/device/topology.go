@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourcehelper "k8s.io/component-helpers/resource"
 
+	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/topology"
 )
 
@@ -23,7 +24,7 @@ func (m *Manager) Hints(pod *corev1.Pod, c *corev1.Container, nodes topology.Mas
 	for _, name := range slices.Sorted(maps.Keys(c.Resources.Limits)) {
 		count := c.Resources.Limits[name]
 		r := request{pod: pod, container: c, resource: string(name), count: int(count.Value())}
-		if m.resources[r.resource] == nil || r.count == 0 {
+		if m.resources[r.resource] == nil || r.count == 0 || container.IsClaimed(pod, name) {
 			continue
 		}
 		p, err := m.usablePlugin(r.resource)

@@ -23,12 +23,15 @@ const (
 )
 
 // Dial returns a connection to a plugin's socket. It does not wait for the plugin. Messages from the
-// plugin are limited to maxMessage bytes.
-func Dial(socket string, maxMessage int) (*grpc.ClientConn, error) {
-	conn, err := grpc.NewClient("passthrough:///"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(),
+// plugin are limited to maxMessage bytes. options override the defaults.
+func Dial(socket string, maxMessage int, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+	defaults := []grpc.DialOption{
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(),
 		grpc.WithAuthority("localhost"), grpc.WithIdleTimeout(idleTimeout), grpc.WithMaxHeaderListSize(uint32(maxMessage)),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dialSocket(ctx, socket) }))
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dialSocket(ctx, socket) }),
+	}
+	conn, err := grpc.NewClient("passthrough:///"+socket, append(defaults, options...)...)
 	if err != nil {
 		return nil, fmt.Errorf("connect to plugin at %s: %w", socket, err)
 	}

@@ -41,7 +41,8 @@ type Plugin struct {
 // Handler handles plugins of one type. Calls for the same socket do not overlap.
 type Handler interface {
 	// Register is called for a new plugin, also if one with the same name is registered already, which
-	// it then replaces. The plugin is told about an error, and the call is repeated with a backoff.
+	// it then replaces. DRA plugins only replace one with the same endpoint, because the old one must
+	// stay in use if an upgrade fails. The plugin is told about an error, and the call is repeated with a backoff.
 	Register(ctx context.Context, p Plugin) error
 	// Deregister is called when the plugin's socket has been removed.
 	Deregister(ctx context.Context, p Plugin)

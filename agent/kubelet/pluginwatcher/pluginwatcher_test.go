@@ -79,7 +79,7 @@ func expect(t *testing.T, what string, c <-chan string, want string) {
 func start(t *testing.T) (string, *recorder) {
 	t.Helper()
 	dir, h := t.TempDir(), &recorder{calls: make(chan string, 100)}
-	w := &Watcher{Dir: dir, Handlers: map[string]Handler{registerapi.CSIPlugin: h}, Log: slog.New(slog.DiscardHandler)}
+	w := &Watcher{Dir: dir, Handlers: map[string]Handler{registerapi.CSIPlugin: h, registerapi.DRAPlugin: h}, Log: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- w.Run(ctx) }()
@@ -139,6 +139,22 @@ func TestUpgrade(t *testing.T) {
 	old.stop()
 	startPlugin(t, filepath.Join(dir, "b.sock"), csi("b"))
 	expect(t, "the next call", h.calls, "+b")
+}
+
+// TestInstancesOfDRAPlugin stops the old and the new version of a plugin that has one for each endpoint.
+func TestInstancesOfDRAPlugin(t *testing.T) {
+	dir, h := start(t)
+	var plugins []*fakePlugin
+	for _, socket := range []string{"v1.sock", "v2.sock"} {
+		p := startPlugin(t, filepath.Join(dir, socket), &registerapi.PluginInfo{Type: registerapi.DRAPlugin, Name: "a"})
+		expect(t, socket, h.calls, "+a "+socket)
+		expect(t, socket, p.statuses, "true")
+		plugins = append(plugins, p)
+	}
+	for _, p := range plugins {
+		p.stop()
+		expect(t, "handler after the end", h.calls, "-a")
+	}
 }
 
 func TestUnknownType(t *testing.T) {

@@ -97,6 +97,9 @@ func (r *registration) accept(ctx context.Context, info *registerapi.PluginInfo)
 	r.w.mu.Lock()
 	defer r.w.mu.Unlock()
 	r.handler, r.plugin, r.key = handler, p, info.Type+"/"+info.Name
+	if info.Type == registerapi.DRAPlugin {
+		r.key += "/" + p.Endpoint
+	}
 	r.w.owners[r.key] = r
 	return nil
 }

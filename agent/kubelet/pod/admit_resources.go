@@ -79,5 +79,5 @@ func isExtended(name corev1.ResourceName) bool {
 }
 
 func podRequests(pod *corev1.Pod) corev1.ResourceList {
-	return resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{})
+	return withoutClaimed(pod, resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{}))
 }

@@ -113,8 +113,8 @@ func (m *Manager) freesDevices() bool {
 // setDeviceHealth sets the health of the container's devices. The status of a pod that has ended keeps it,
 // because it may be the reason for the end.
 func (w *worker) setDeviceHealth(s, before *corev1.ContainerStatus) {
-	s.AllocatedResourcesStatus = w.m.cfg.Devices.Health(w.uid, s.Name)
-	if s.AllocatedResourcesStatus == nil && before != nil && w.termination != nil {
+	s.AllocatedResourcesStatus = append(w.m.cfg.Devices.Health(w.uid, s.Name), w.m.cfg.Claims.Health(w.uid, s.Name)...)
+	if before != nil && w.termination != nil && len(s.AllocatedResourcesStatus) < len(before.AllocatedResourcesStatus) {
 		s.AllocatedResourcesStatus = before.AllocatedResourcesStatus
 	}
 }

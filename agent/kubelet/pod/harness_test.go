@@ -47,6 +47,7 @@ type world struct {
 	dir     string
 	events  *eventLog
 	devices *fakeDevices
+	claims  *fakeClaims
 	uids    int
 	// stopDelay is how long it takes to stop a sandbox, startDelay to start a container.
 	stopDelay, startDelay time.Duration
@@ -130,7 +131,8 @@ func (fullDriver) SetUp(context.Context, *volume.Source) (container.Volume, erro
 
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, client: fake.NewClientset(), rt: fakert.New(fakert.Options{Images: []string{"busybox"}, Registry: []string{"slow", "registry.local/app:v1"}, PullDelay: 3 * time.Second}),
-		mounter: &volumetest.Mounter{}, dir: t.TempDir(), events: &eventLog{}, devices: &fakeDevices{used: map[types.UID]bool{}}}
+		mounter: &volumetest.Mounter{}, dir: t.TempDir(), events: &eventLog{}, devices: &fakeDevices{used: map[types.UID]bool{}},
+		claims: &fakeClaims{pods: map[types.UID]string{}}}
 	w.client.PrependReactor("create", "serviceaccounts", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		create, ok := action.(clienttesting.CreateActionImpl)
 		if !ok || create.GetSubresource() != "token" {
@@ -173,7 +175,7 @@ func (w *world) start() {
 	w.m = NewManager(w.withPolicy(Config{
 		Client: w.client, Runtime: delayed{w.rt, &w.startDelay, &w.stopDelay}, RuntimeName: "fake", Images: image.New(w.rt, w.events, image.Config{}), Node: cnode,
 		Volumes:        volume.New(volume.Config{PodsDir: cnode.PodsDir, Objects: source, Tokens: volume.ClientTokens(w.client), Claims: volume.ClientClaims(w.client), Mounter: w.mounter, Drivers: []volume.Driver{fullDriver{}}, Node: cnode, Log: log}),
-		RuntimeClasses: ClientRuntimeClasses(w.client), Objects: source, Devices: w.devices, Events: w.events, GetNode: func() (*corev1.Node, error) { return node, nil }, Log: log,
+		RuntimeClasses: ClientRuntimeClasses(w.client), Objects: source, Devices: w.devices, Claims: w.claims, Events: w.events, GetNode: func() (*corev1.Node, error) { return node, nil }, Log: log,
 		Pressure: func(pod *corev1.Pod) string {
 			if container.IsCritical(pod) {
 				return ""

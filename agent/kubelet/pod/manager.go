@@ -41,6 +41,7 @@ type Config struct {
 	Events  record.EventRecorder
 	// Devices is nil if the node has no device plugins.
 	Devices Devices
+	Claims  Claims
 	// ResourceManager is nil if the node has no policy for CPUs, memory or their topology.
 	ResourceManager ResourceManager
 	// GetNode returns the last known Node object.

@@ -10,7 +10,7 @@ import (
 )
 
 // setPhase sets the pod's phase. A pod never leaves a final phase, and never enters one while a
-// container is running, or while all of them are being restarted.
+// container is running, while all of them are being restarted, or while its ResourceClaims are prepared.
 func (w *worker) setPhase(s *corev1.PodStatus, old *corev1.PodStatus) {
 	all := slices.Concat(s.ContainerStatuses, s.InitContainerStatuses)
 	ended := w.termination != nil && w.idle()
@@ -27,7 +27,9 @@ func (w *worker) setPhase(s *corev1.PodStatus, old *corev1.PodStatus) {
 		// The pod was terminated before its containers ran.
 		s.Phase = endPhase(w.pod, s)
 	}
-	if isTerminal(s.Phase) && !isTerminal(old.Phase) && (!w.idle() || w.termination == nil && (w.restartingAll() || w.restartingForResize())) {
+	ends := isTerminal(s.Phase) && !isTerminal(old.Phase)
+	busy := ends && (!w.idle() || w.termination == nil && (w.restartingAll() || w.restartingForResize()))
+	if w.phaseWithheld = ends && !busy && w.holdsClaims(); busy || w.phaseWithheld {
 		s.Phase, s.Reason, s.Message = old.Phase, old.Reason, old.Message
 		if s.Phase == "" {
 			s.Phase = corev1.PodPending

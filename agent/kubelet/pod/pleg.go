@@ -150,7 +150,12 @@ func (m *Manager) cleanupOrphans(known map[types.UID]bool) {
 		}
 	}
 	left = append(left, m.cfg.Devices.Pods()...)
-	left = slices.DeleteFunc(left, func(uid types.UID) bool { return known[uid] })
+	left = slices.DeleteFunc(left, func(uid types.UID) bool { return known[uid] || m.cfg.Claims.Has(uid) })
+	for _, uid := range m.cfg.Claims.Pods() {
+		if !known[uid] {
+			m.spawn(func() { m.removeOrphans([]types.UID{uid}) }) // its driver may hang
+		}
+	}
 	if len(left) > 0 {
 		m.spawn(func() { m.removeOrphans(left) })
 	}
@@ -167,6 +172,7 @@ func (m *Manager) removeOrphans(left []types.UID) {
 			}
 			if err == nil {
 				m.cfg.Devices.Release(uid)
+				err = m.cfg.Claims.Unprepare(m.ctx, uid)
 			}
 			if err != nil && m.ctx.Err() == nil {
 				log("cannot remove what is left of a deleted pod, retrying", "pod", string(uid), "err", err)

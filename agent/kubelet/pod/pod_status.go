@@ -45,7 +45,7 @@ func (w *worker) compute(old *corev1.PodStatus) corev1.PodStatus {
 		now := metav1.Now().Rfc3339Copy()
 		s.StartTime = &now
 	}
-	if w.termination != nil && w.termination.reason != "" && len(w.runtime.containers) == 0 && !w.admitted {
+	if w.termination != nil && w.termination.reason != "" && len(w.runtime.containers) == 0 && !w.admitted && !w.holdsClaims() {
 		return w.rejectedStatus(s)
 	}
 	k := containerKind{hasInit: len(pod.Spec.InitContainers) > 0, restartingAll: wasRestartingAll(old)}

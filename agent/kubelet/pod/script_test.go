@@ -172,6 +172,12 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 		w.devices.set(args[1])
 		w.m.DevicesChanged()
 		return ""
+	case "driver": // driver up|down: the DRA driver works, or fails all calls
+		w.claims.setDown(args[1] == "down")
+		w.m.RetryClaims()
+		return ""
+	case "claims": // the pods whose claims are yet to be unprepared
+		return w.claims.String()
 	case "reboot": // reboot POD: its sandbox and its devices are gone
 		w.halt()
 		w.rt.KillSandbox("default", args[1])

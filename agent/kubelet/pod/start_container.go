@@ -136,6 +136,7 @@ func (m *Manager) startContainer(ctx context.Context, w *worker, r startRequest)
 	cfg, err := m.cfg.Node.ContainerConfig(ctx, container.Request{
 		Pod: r.pod, Container: r.container, Restarts: r.restarts, PodIPs: r.ips, Image: img, Images: volumes,
 		TargetID: r.target, RuntimeHandler: h.name, Features: h.features, Volumes: m.cfg.Volumes, Devices: devices,
+		ClaimedDevices: m.cfg.Claims.CDIDevices(r.pod.UID, r.container.Name),
 	})
 	if err != nil {
 		return m.failedStart(ctx, r, reasonConfigError, err)

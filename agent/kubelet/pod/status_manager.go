@@ -102,7 +102,7 @@ func (m *Manager) ServerRecovered() {
 		w.post(func(w *worker) {
 			w.refresh = w.refresh || overdue[w.uid]
 			w.writeDelay, w.writeAfter = 0, time.Time{}
-			for _, op := range []string{opSetup, opConfirmOrphan, opDelete} {
+			for _, op := range []string{opSetup, opClaims, opConfirmOrphan, opDelete} {
 				if !w.finished && !w.retryAt[op].After(time.Now().Add(maxWriteDelay)) {
 					delete(w.retryAt, op)
 				}

@@ -51,7 +51,7 @@ func (w *worker) sync(ctx context.Context) {
 	w.setProbes()
 	w.updateStatus()
 	// The phase may just have become final.
-	if w.termination == nil && isTerminal(w.status.Phase) {
+	if w.termination == nil && (isTerminal(w.status.Phase) || w.phaseWithheld) {
 		w.termination = &termination{}
 		w.syncTerminating()
 		w.updateStatus()
@@ -132,7 +132,7 @@ func (w *worker) syncRunning() {
 	if !w.refreshAt.IsZero() {
 		w.wake(w.refreshAt)
 	}
-	if w.syncResize() {
+	if !w.hasClaims() || w.syncResize() {
 		return
 	}
 	sandbox, attempt, why := w.runtime.currentSandbox(w.pod)

@@ -59,7 +59,7 @@ func (w *worker) syncTerminating() {
 // well.
 func (w *worker) isDeleted() bool { return w.removed || w.pod.DeletionTimestamp != nil }
 
-// beginTeardown stops the sandboxes and removes the pod's volumes and cgroup. If everything is set,
+// beginTeardown stops the sandboxes and removes the pod's volumes, cgroup and claims. If everything is set,
 // it also removes the pod's containers, sandboxes and logs.
 func (w *worker) beginTeardown(everything bool) {
 	pod, v, m := w.pod, w.runtime, w.m
@@ -71,6 +71,7 @@ func (w *worker) beginTeardown(everything bool) {
 				if m.ctx.Err() == nil {
 					w.log().Error("cannot tear down pod", "err", err)
 					w.reportUnmount(err)
+					w.reportUnprepare(err)
 				}
 				w.m.teardownBackoff.Next(string(w.uid), time.Time{}, time.Now())
 				w.retryAfter(opTeardown, w.m.teardownBackoff.Delay(string(w.uid)))
@@ -100,6 +101,7 @@ func (m *Manager) tearDown(ctx context.Context, pod *corev1.Pod, v runtimeState,
 			errs = append(errs, fmt.Errorf("stop sandbox %s: %w", s.Id, err))
 		}
 	}
+	stopped := len(errs) == 0
 	if everything {
 		for i := range v.containers {
 			if _, err := m.cfg.Runtime.RemoveContainer(ctx, &runtimeapi.RemoveContainerRequest{ContainerId: v.containers[i].Id}); err != nil && !isNotFound(err) {
@@ -116,6 +118,9 @@ func (m *Manager) tearDown(ctx context.Context, pod *corev1.Pod, v runtimeState,
 	if m.cfg.Cgroups != nil {
 		errs = append(errs, m.removeCgroup(ctx, pod.UID))
 		m.updateShares()
+	}
+	if stopped {
+		errs = append(errs, m.unprepare(ctx, pod.UID))
 	}
 	if everything && errors.Join(errs...) == nil {
 		errs = append(errs, os.RemoveAll(m.cfg.Node.PodLogDir(pod)))

@@ -56,6 +56,9 @@ type worker struct {
 	// allocated is true once the pod has its devices. deviceErr is why a pod that has run before waits for them.
 	allocated bool
 	deviceErr string
+	// claimsPrepared is true once the pod's ResourceClaims are. phaseWithheld is true while only they keep it from
+	// having a final phase.
+	claimsPrepared, phaseWithheld bool
 	// setUp is true once the cgroup and the volumes exist. refresh is true if volumes with
 	// configuration may be out of date.
 	setUp, refresh bool

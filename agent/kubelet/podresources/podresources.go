@@ -39,6 +39,12 @@ type Assignments interface {
 	Allocatable() (cpus []int64, memory []*podresourcesv1.ContainerMemory)
 }
 
+// Claims knows the devices of ResourceClaims.
+type Claims interface {
+	// Container returns the claims of a container.
+	Container(pod types.UID, name string) []*podresourcesv1.DynamicResource
+}
+
 // Server implements podresourcesv1.PodResourcesListerServer.
 type Server struct {
 	podresourcesv1.UnimplementedPodResourcesListerServer
@@ -47,6 +53,8 @@ type Server struct {
 	Devices Devices
 	// Assignments is nil if the node has no policy for them.
 	Assignments Assignments
+	// Claims may be nil.
+	Claims Claims
 }
 
 // Run serves the API at a socket in dir until ctx is canceled. Only root can open it.
@@ -92,7 +100,11 @@ func (s Server) GetAllocatableResources(context.Context, *podresourcesv1.Allocat
 func (s Server) resources(pod *corev1.Pod) *podresourcesv1.PodResources {
 	out := &podresourcesv1.PodResources{Name: pod.Name, Namespace: pod.Namespace}
 	add := func(c *corev1.Container) {
-		out.Containers = append(out.Containers, &podresourcesv1.ContainerResources{Name: c.Name, Devices: s.Devices.Container(pod.UID, c.Name)})
+		one := &podresourcesv1.ContainerResources{Name: c.Name, Devices: s.Devices.Container(pod.UID, c.Name)}
+		if s.Claims != nil {
+			one.DynamicResources = s.Claims.Container(pod.UID, c.Name)
+		}
+		out.Containers = append(out.Containers, one)
 	}
 	for i := range pod.Spec.InitContainers {
 		if c := &pod.Spec.InitContainers[i]; container.IsSidecar(c) {

@@ -28,6 +28,12 @@ func (oneDevice) Allocatable() []*podresourcesv1.ContainerDevices {
 	return []*podresourcesv1.ContainerDevices{{ResourceName: "example.com/stick", DeviceIds: []string{"a"}}}
 }
 
+type oneClaim struct{}
+
+func (oneClaim) Container(_ types.UID, name string) []*podresourcesv1.DynamicResource {
+	return []*podresourcesv1.DynamicResource{{ClaimName: "for-" + name}}
+}
+
 func TestServer(t *testing.T) {
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "camera", Namespace: "home", UID: "1"}, Spec: corev1.PodSpec{
 		InitContainers: []corev1.Container{{Name: "ended"}, {Name: "side", RestartPolicy: ptr.To(corev1.ContainerRestartPolicyAlways)}},
@@ -37,7 +43,7 @@ func TestServer(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() {
-		ended <- Server{Pods: func() []*corev1.Pod { return []*corev1.Pod{pod} }, Devices: oneDevice{}}.Run(ctx, dir)
+		ended <- Server{Pods: func() []*corev1.Pod { return []*corev1.Pod{pod} }, Devices: oneDevice{}, Claims: oneClaim{}}.Run(ctx, dir)
 	}()
 	conn, err := grpc.NewClient("unix:"+filepath.Join(dir, "kubelet.sock"), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.WaitForReady(true)),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: time.Millisecond, Multiplier: 1, MaxDelay: time.Millisecond}}))
@@ -51,7 +57,7 @@ func TestServer(t *testing.T) {
 		t.Errorf("List: %v, %v", list, err)
 	}
 	one, err := client.Get(t.Context(), &podresourcesv1.GetPodResourcesRequest{PodName: "camera", PodNamespace: "home"})
-	if err != nil || one.PodResources.Containers[1].Devices[0].DeviceIds[0] != "1-app" {
+	if err != nil || one.PodResources.Containers[1].Devices[0].DeviceIds[0] != "1-app" || one.PodResources.Containers[1].DynamicResources[0].ClaimName != "for-app" {
 		t.Errorf("Get: %v, %v", one, err)
 	}
 	if _, err := client.Get(t.Context(), &podresourcesv1.GetPodResourcesRequest{PodName: "x", PodNamespace: "home"}); err == nil || !strings.Contains(err.Error(), "pod x in namespace home not found") {
