@@ -37,7 +37,7 @@ leftOut:
   - {name: "features that are off by default", specs: '\[Feature:(OffByDefault|StorageVersionAPI)\]|\[Alpha\]'}
   - {name: "needs the images of a volume populator", specs: 'any volume data source'}
   - {name: "measures a process that is called kubelet", specs: 'resource usage tracking'}
-  - {name: "not implemented", specs: '^\[sig-node\].*(\[DRA\]|DynamicResourceAllocation|InPlace)'}
+  - {name: "not implemented", specs: '^\[sig-node\].*InPlace'}
 
 # Why specs fail or skip themselves.
 reasons:

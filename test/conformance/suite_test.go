@@ -152,7 +152,17 @@ func newCluster(t *testing.T) *host.Host {
 	network := host.NewNetwork(t)
 	server := host.New(t, host.Config{Network: network, NodeName: "one", ResolvConf: string(resolvConf)})
 	agent := host.New(t, host.Config{Network: network, NodeName: "two", ResolvConf: string(resolvConf)})
-	server.Start()
+	// The DRA driver has the same CDI files on both nodes, and removes them on each by itself.
+	for _, h := range []*host.Host{server, agent} {
+		if r := h.Run("sh", "-c", "mkdir -p /var/run/cdi && mount -t tmpfs cdi /var/run/cdi"); r.Code != 0 {
+			t.Fatalf("give the node its own directory for CDI: %+v", r)
+		}
+	}
+	var flags []string
+	if *others { // some specs for DRA use these versions without checking that they are on
+		flags = []string{"--runtime-config", "resource.k8s.io/v1beta1=true,resource.k8s.io/v1beta2=true"}
+	}
+	server.Start(flags...)
 	agent.StartAgent(server)
 	mirrors := fmt.Sprintf("mirrors: {registry.k8s.io: {endpoint: [%q]}}", serveMirror(t, server, set))
 	for _, h := range []*host.Host{server, agent} {

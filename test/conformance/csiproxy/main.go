@@ -1,4 +1,4 @@
-// Command csiproxy connects the kubelet and the sidecars with upstream's mock CSI driver, which runs inside of
+// Command csiproxy connects the kubelet and the sidecars with upstream's mock CSI driver or its DRA driver, which run inside of
 // the suite: for each connection to the driver's socket, it takes one that the suite has opened. It
 // replaces hostpathplugin, whose flags it has.
 //

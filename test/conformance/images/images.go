@@ -92,7 +92,7 @@ func all(served []file) []image {
 	}
 }
 
-// csi returns the images in upstream's manifests for CSI drivers: BusyBox, and those whose program has been
+// csi returns the images in upstream's manifests for CSI drivers and device plugins: BusyBox, and those whose program has been
 // built.
 func csi(programs string) (images []image, err error) {
 	applets, err := applets(filepath.Join(programs, alpine))
@@ -109,8 +109,17 @@ func csi(programs string) (images []image, err error) {
 			images = append(images, image{full, debian, []file{program(from, base)}, v1.Config{Entrypoint: []string{"/" + base}}})
 		}
 	}
+	if _, err := os.Stat(filepath.Join(programs, devicePlugin)); err == nil {
+		images = append(images, image{devicePluginImage, debian, []file{program(devicePlugin, devicePlugin)}, v1.Config{Entrypoint: []string{"/" + devicePlugin}}})
+	}
 	return images, nil
 }
+
+// The specs for DRA run a device plugin as well. The name of its image is only in their manifest.
+const (
+	devicePlugin      = "sample-device-plugin"
+	devicePluginImage = "registry.k8s.io/e2e-test-images/" + devicePlugin + ":1.8.0"
+)
 
 // applets returns links to the programs of BusyBox that Alpine has in other directories than bin, where they are in
 // upstream's image.
