@@ -27,9 +27,6 @@ func podWarnings(_ context.Context, _ *Plugin, obj runtime.Object) []string {
 	}
 	at := specPath(obj)
 	var texts []string
-	if len(spec.ResourceClaims) > 0 {
-		texts = append(texts, at.Child("resourceClaims").String()+": "+noDevices)
-	}
 	for i := range spec.Volumes {
 		texts = append(texts, volumeWarnings(&spec.Volumes[i], at.Child("volumes").Index(i))...)
 	}

@@ -37,11 +37,4 @@ var table = map[target]finder{
 	{"node.k8s.io", "runtimeclasses", ""}:                     runtimeClassWarnings,
 	{"certificates.k8s.io", "certificatesigningrequests", ""}: signerWarnings,
 	{"certificates.k8s.io", "podcertificaterequests", ""}:     signerWarnings,
-
-	{"resource.k8s.io", "deviceclasses", ""}:          always(noDevices),
-	{"resource.k8s.io", "devicetaintrules", ""}:       always(noDevices),
-	{"resource.k8s.io", "resourceclaims", ""}:         always(noDevices),
-	{"resource.k8s.io", "resourceclaimtemplates", ""}: always(noDevices),
 }
-
-const noDevices = "dynamic resource allocation is not implemented yet: containers start without the claimed devices"

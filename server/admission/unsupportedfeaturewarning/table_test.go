@@ -48,6 +48,10 @@ var supported = map[target]string{
 	{"admissionregistration.k8s.io", "validatingadmissionpolicies", ""}:       "",
 	{"admissionregistration.k8s.io", "mutatingadmissionpolicybindings", ""}:   "",
 	{"admissionregistration.k8s.io", "validatingadmissionpolicybindings", ""}: "",
+	{"resource.k8s.io", "deviceclasses", ""}:                                  "",
+	{"resource.k8s.io", "devicetaintrules", ""}:                               "",
+	{"resource.k8s.io", "resourceclaims", ""}:                                 "",
+	{"resource.k8s.io", "resourceclaimtemplates", ""}:                         "",
 	// The warnings for drivers are enough.
 	{"resource.k8s.io", "resourceslices", ""}:         "drivers write them",
 	{"storage.k8s.io", "csidrivers", ""}:              "",

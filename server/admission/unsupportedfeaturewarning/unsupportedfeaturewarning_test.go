@@ -168,7 +168,6 @@ func TestPodSpecs(t *testing.T) {
 	p := installed(t)
 	template := corev1.PodTemplateSpec{Spec: unsupported()}
 	want := []string{
-		"resourceClaims: dynamic resource allocation is not implemented yet: containers start without the claimed devices",
 		"volumes[1].fc: volumes of this type are not supported yet: the pod does not start",
 	}
 	for _, tc := range []struct {
