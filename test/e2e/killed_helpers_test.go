@@ -18,8 +18,8 @@ const monitorName = "container-monitor"
 func killOneMonitorEach(h *host.Host) {
 	pairs := map[string][]int{}
 	for _, p := range h.Processes() {
-		if p.Name == monitorName && len(p.Args) > 0 {
-			pairs[p.Args[0]] = append(pairs[p.Args[0]], p.PID)
+		if p.Name == monitorName {
+			pairs[p.Args] = append(pairs[p.Args], p.PID)
 		}
 	}
 	for _, pids := range pairs {

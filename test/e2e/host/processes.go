@@ -12,8 +12,8 @@ type Process struct {
 	PID int
 	// Name is the name of the program without its directory.
 	Name string
-	// Args are its arguments.
-	Args []string
+	// Args are its arguments, separated by spaces.
+	Args string
 }
 
 // Processes returns all processes that run on the host, including the monitors of containers, but
@@ -31,7 +31,7 @@ func (h *Host) Processes() []Process {
 			continue // it has exited
 		}
 		args := strings.Split(strings.TrimSuffix(string(cmdline), "\x00"), "\x00")
-		all = append(all, Process{PID: pid, Name: filepath.Base(args[0]), Args: args[1:]})
+		all = append(all, Process{PID: pid, Name: filepath.Base(args[0]), Args: strings.Join(args[1:], " ")})
 	}
 	return all
 }
