@@ -12,6 +12,9 @@ import (
 	"skiff/internal/seconds"
 )
 
+// killRetry is the delay after the runtime has failed to stop a container.
+const killRetry = 5 * time.Second
+
 // minGrace is the minimum time that a container gets to handle SIGTERM, in seconds.
 const minGrace = 2
 
@@ -35,6 +38,9 @@ type killRequest struct {
 // effect.
 func (w *worker) killOne(c *instance, req killRequest) {
 	name := c.Metadata.GetName()
+	if !w.retryDue(opKill + name) {
+		return
+	}
 	if k := w.kills[name]; k != nil && k.id == c.Id {
 		if req.grace >= k.grace {
 			return
@@ -66,7 +72,7 @@ func (w *worker) killOne(c *instance, req killRequest) {
 			w.stale = true
 			if err != nil && m.ctx.Err() == nil {
 				w.event(corev1.EventTypeWarning, "FailedKillPod", fmt.Sprintf("error killing pod: %v", err))
-				w.wake(time.Now().Add(5 * time.Second))
+				w.retryAfter(opKill+name, killRetry)
 			}
 		})
 	})

@@ -19,6 +19,7 @@ const (
 	opSandbox    = "sandbox"
 	opStart      = "start"
 	opResize     = "resize"
+	opKill       = "kill"
 	opRestartAll = "reset"
 	opTeardown   = "down"
 	opDelete     = "delete"

@@ -62,6 +62,7 @@ func (w *worker) isDeleted() bool { return w.removed || w.pod.DeletionTimestamp 
 // beginTeardown stops the sandboxes and removes the pod's volumes, cgroup and claims. If everything is set,
 // it also removes the pod's containers, sandboxes and logs.
 func (w *worker) beginTeardown(everything bool) {
+	w.readTerminationMessages()
 	pod, v, m := w.pod, w.runtime, w.m
 	w.begin(opTeardown, "", func(ctx context.Context) func(*worker) {
 		err := m.tearDown(ctx, pod, v, everything)

@@ -46,6 +46,16 @@ func (w *worker) terminationMessage(c *corev1.Container, inst *instance) string 
 	return text
 }
 
+// readTerminationMessages caches the messages of all dead containers, before their files are removed.
+func (w *worker) readTerminationMessages() {
+	for i := range w.runtime.containers {
+		inst := &w.runtime.containers[i]
+		if c := w.spec(inst.Metadata.GetName()); c != nil && inst.State == stateExited {
+			w.terminationMessage(c, inst)
+		}
+	}
+}
+
 // trimMessages removes the cached messages of containers that no longer exist.
 func (w *worker) trimMessages() {
 	for id := range w.terminationMessages {
