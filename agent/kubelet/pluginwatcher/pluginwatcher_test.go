@@ -219,7 +219,8 @@ func TestServe(t *testing.T) {
 		defer last.Close()
 	}
 	last.SetReadDeadline(time.Now().Add(time.Minute))
-	if _, err := io.ReadAll(last); errors.Is(err, os.ErrDeadlineExceeded) {
+	// A connection that is served gets HTTP/2's settings, also if it is closed later for its silence.
+	if data, err := io.ReadAll(last); len(data) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the number of connections is not limited")
 	}
 	cancel()

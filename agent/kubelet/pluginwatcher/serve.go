@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"time"
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
@@ -21,6 +22,8 @@ const (
 	// maxCalls limits the concurrent calls of each connection, and maxConns the connections: they are open files of
 	// the whole process, and pods can open them.
 	maxCalls, maxConns = 10, 100
+	// handshakeTimeout limits how long a client that sends nothing delays the stop of the server.
+	handshakeTimeout = 5 * time.Second
 )
 
 // Serve serves the services that register adds until ctx is canceled. Only root can open the socket, which
@@ -30,7 +33,7 @@ func Serve(ctx context.Context, socket string, register func(*grpc.Server)) erro
 	if err != nil {
 		return err
 	}
-	s := grpc.NewServer(grpc.MaxRecvMsgSize(maxRequest), grpc.MaxConcurrentStreams(maxCalls))
+	s := grpc.NewServer(grpc.MaxRecvMsgSize(maxRequest), grpc.MaxConcurrentStreams(maxCalls), grpc.ConnectionTimeout(handshakeTimeout))
 	register(s)
 	stop := context.AfterFunc(ctx, s.Stop)
 	defer stop()
