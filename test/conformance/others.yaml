@@ -37,10 +37,10 @@ leftOut:
   - {name: "features that are off by default", specs: '\[Feature:(OffByDefault|StorageVersionAPI)\]|\[Alpha\]'}
   - {name: "needs the images of a volume populator", specs: 'any volume data source'}
   - {name: "measures a process that is called kubelet", specs: 'resource usage tracking'}
-  - {name: "not implemented", specs: '^\[sig-node\].*InPlace'}
 
 # Why specs fail or skip themselves.
 reasons:
+  - {name: "expects an OOM score that needs CAP_SYS_RESOURCE", specs: 'InPlace Resize Container guaranteed qos - 1 container with resize policy.* restart '}
   - {name: "needs AppArmor", specs: 'AppArmor'}
   - {name: "the process is not called kubelet", specs: 'Kubelet running in user namespace|Mount propagation'}
   - {name: "needs dummy network interfaces in the kernel", specs: 'PrivilegedPod'}
