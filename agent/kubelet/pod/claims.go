@@ -27,6 +27,18 @@ type Claims interface {
 	Pods() []types.UID
 }
 
+// noClaims is the Claims of a node without dynamic resource allocation.
+type noClaims struct{}
+
+func (noClaims) Prepare(context.Context, *corev1.Pod) error {
+	return errors.New("the node does not support resource claims")
+}
+func (noClaims) CDIDevices(types.UID, string) []string            { return nil }
+func (noClaims) Health(types.UID, string) []corev1.ResourceStatus { return nil }
+func (noClaims) Unprepare(context.Context, types.UID) error       { return nil }
+func (noClaims) Has(types.UID) bool                               { return false }
+func (noClaims) Pods() []types.UID                                { return nil }
+
 // opClaims is the operation that prepares the pod's claims.
 const opClaims = "claims"
 

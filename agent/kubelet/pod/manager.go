@@ -41,7 +41,8 @@ type Config struct {
 	Events  record.EventRecorder
 	// Devices is nil if the node has no device plugins.
 	Devices Devices
-	Claims  Claims
+	// Claims is nil if it has no dynamic resource allocation.
+	Claims Claims
 	// ResourceManager is nil if the node has no policy for CPUs, memory or their topology.
 	ResourceManager ResourceManager
 	// GetNode returns the last known Node object.
@@ -107,6 +108,9 @@ func NewManager(cfg Config) *Manager {
 	ctx, cancel := context.WithCancel(context.Background())
 	if cfg.Devices == nil {
 		cfg.Devices = noDevices{}
+	}
+	if cfg.Claims == nil {
+		cfg.Claims = noClaims{}
 	}
 	if cfg.ResourceManager == nil {
 		cfg.ResourceManager = onlyDevices{cfg.Devices}
