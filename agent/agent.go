@@ -131,7 +131,7 @@ func (a *Agent) closeRuntime() {
 
 // wire creates the components and connects them.
 func (a *Agent) wire() (err error) {
-	if a.addresses, err = node.FindAddresses(a.cfg.NodeIPs, a.info.ClusterCIDRs, a.info.ServiceCIDRs); err != nil {
+	if a.addresses, err = node.FindAddresses(a.cfg.NodeIPs, a.cfg.Node.Selector(a.info.ClusterCIDRs, a.info.ServiceCIDRs)); err != nil {
 		return err
 	}
 	ips := a.addresses.Get()

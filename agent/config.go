@@ -9,7 +9,6 @@ import (
 	"skiff/agent/node"
 	"skiff/internal/clusterinfo"
 	"skiff/internal/datadir"
-	"skiff/internal/hostnet"
 	"skiff/internal/pki"
 )
 
@@ -90,7 +89,7 @@ func (c *Config) Address() (netip.Addr, error) {
 	if len(c.NodeIPs) > 0 {
 		return c.NodeIPs[0], nil
 	}
-	ips, err := hostnet.FindAddresses(nil)
+	ips, err := c.Node.Selector().Find()
 	if err != nil {
 		return netip.Addr{}, err
 	}

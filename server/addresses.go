@@ -9,6 +9,7 @@ import (
 	"skiff/agent/node"
 	"skiff/internal/hostnet"
 	"skiff/internal/pki"
+	"skiff/server/membership"
 )
 
 // addresses are the addresses at which others reach this node and its server.
@@ -19,11 +20,27 @@ type addresses struct {
 	port       int
 }
 
-func (c *Config) findAddresses() (*addresses, error) {
-	if err := errors.Join(hostnet.CheckOwn("node-ip", c.NodeIPs...), hostnet.CheckOwn("bind-address", c.BindAddress)); err != nil {
-		return nil, err
+// checkBox returns an error if the box does not fit the configuration. The ranges of a cluster that this
+// server joins are not known yet, so they are checked later.
+func (c *Config) checkBox() error {
+	if joined, _ := membership.Load(c.DataDir); c.Server == "" && joined.Store == "" { // openDataDir reports errors
+		if err := c.checkNetworks(); err != nil {
+			return err
+		}
 	}
-	found, err := node.FindAddresses(c.NodeIPs, c.ClusterCIDRs, c.ServiceCIDRs)
+	return errors.Join(hostnet.CheckOwn("node-ip", c.NodeIPs...), hostnet.CheckOwn("bind-address", c.BindAddress))
+}
+
+// checkNetworks returns an error if the box cannot use the cluster's ranges.
+func (c *Config) checkNetworks() error {
+	if c.Witness {
+		return nil
+	}
+	return node.CheckHost(string(c.Overlay), c.ClusterCIDRs, c.ServiceCIDRs)
+}
+
+func (c *Config) findAddresses() (*addresses, error) {
+	found, err := node.FindAddresses(c.NodeIPs, c.Node.Selector(c.ClusterCIDRs, c.ServiceCIDRs))
 	return &addresses{Addresses: found, advertised: c.AdvertiseAddress, port: c.HTTPSPort}, err
 }
 
@@ -51,7 +68,7 @@ func (c Config) Address() (netip.Addr, error) {
 	case len(c.NodeIPs) > 0:
 		return c.NodeIPs[0], nil
 	}
-	ips, err := hostnet.FindAddresses(c.unusable)
+	ips, err := c.Node.Selector(c.ClusterCIDRs, c.ServiceCIDRs).Find()
 	if err != nil {
 		return netip.Addr{}, err
 	}

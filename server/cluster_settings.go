@@ -35,7 +35,10 @@ func (c *Config) joinServers(ctx context.Context, dir *datadir.Dir) (join.Server
 	return membership.Join(ctx, membership.JoinConfig{
 		DataDir: c.DataDir, Server: c.Server, Token: c.join, Name: c.NodeName, Witness: c.Witness, Encryption: &c.Encryption,
 		Accept: func(m join.ServerJoinResponse) error {
-			return errors.Join(c.checkJoinedDatastore(m), c.mergeClusterSettings(m, true))
+			if err := errors.Join(c.checkJoinedDatastore(m), c.mergeClusterSettings(m, true)); err != nil {
+				return err
+			}
+			return c.checkNetworks()
 		},
 	})
 }

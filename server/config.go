@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"skiff/agent/node"
-	"skiff/internal/clusterinfo"
 	"skiff/internal/pki"
 	"skiff/proxy/overlay"
 	"skiff/server/admission/noderestriction"
@@ -184,7 +183,14 @@ func (c *Config) validateNetwork() (errs []error) {
 		if p.Addr().Is4() && p.Bits() > 24 {
 			bad("cluster-cidr: %s is too small for a node's pod CIDR, use /24 or larger", p)
 		}
+		if p.Addr().Is4() && p.Bits() < 8 {
+			bad("cluster-cidr: %s is too large, use /8 or smaller", p)
+		}
+		if p.Addr().Is6() && (p.Bits() < 48 || p.Bits() > 64) {
+			bad("cluster-cidr: %s cannot be divided into the nodes' /64 blocks, use a size from /48 to /64", p)
+		}
 	}
+	errs = append(errs, c.validateFamilies()...)
 	for i, p := range c.ServiceCIDRs {
 		c.ServiceCIDRs[i] = p.Masked()
 		if p.Addr().BitLen()-p.Bits() < 3 || p.Addr().BitLen()-p.Bits() > 20 {
@@ -240,11 +246,6 @@ func (c *Config) tokenFile() *join.TokenFile {
 		t.Configured = c.join
 	}
 	return t
-}
-
-// unusable reports whether the server cannot use an address of its box as its own.
-func (c *Config) unusable(a netip.Addr) bool {
-	return clusterinfo.Unusable(slices.Concat(c.ClusterCIDRs, c.ServiceCIDRs), a)
 }
 
 func joinPrefixes(ps []netip.Prefix) string {

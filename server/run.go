@@ -49,13 +49,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 func run(ctx context.Context, cfg Config, observer Observer) error {
 	userlimit.EnsureOrWarn() // before the first socket
-	if !cfg.Witness {
-		if err := node.CheckHost(string(cfg.Overlay), cfg.ClusterCIDRs, cfg.ServiceCIDRs); err != nil {
-			return err
-		}
-	}
-	addrs, err := cfg.findAddresses()
-	if err != nil {
+	if err := cfg.checkBox(); err != nil {
 		return err
 	}
 	listener, err := listen(ctx, cfg)
@@ -81,6 +75,15 @@ func run(ctx context.Context, cfg Config, observer Observer) error {
 	}
 	if cfg.Witness && joined.Store == "" {
 		return fmt.Errorf("witness: a witness joins an existing cluster: set --server and --token, and use a --data-dir without a cluster")
+	}
+	if cfg.Server != "" || joined.Store != "" {
+		if err := cfg.checkNetworks(); err != nil {
+			return err
+		}
+	}
+	addrs, err := cfg.findAddresses() // depends on the cluster's families
+	if err != nil {
+		return err
 	}
 	if err := cfg.Encryption.KeepProtection(cfg.DataDir); err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"k8s.io/client-go/tools/cache"
 
@@ -211,7 +212,33 @@ func statusChanged(have, want *corev1.NodeStatus) bool {
 	return !equality.Semantic.DeepEqual(strip(have), strip(want))
 }
 
+// nodePatch returns the strategic merge patch from have to want. It replaces the addresses as a whole:
+// their merge key is the type, but a node has an InternalIP of each family.
 func nodePatch(have, want *corev1.Node) ([]byte, error) {
+	others := *want
+	others.Status.Addresses = have.Status.Addresses
+	text, err := mergePatch(have, &others)
+	if err != nil || slices.Equal(have.Status.Addresses, want.Status.Addresses) {
+		return text, err
+	}
+	var patch map[string]any
+	if err := utiljson.Unmarshal(text, &patch); err != nil { // keeps large integers exact
+		return nil, err
+	}
+	var addresses []any
+	for _, a := range want.Status.Addresses {
+		addresses = append(addresses, a)
+	}
+	status, ok := patch["status"].(map[string]any)
+	if !ok {
+		status = map[string]any{}
+	}
+	status["addresses"] = append(addresses, map[string]string{"$patch": "replace"})
+	patch["status"] = status
+	return json.Marshal(patch)
+}
+
+func mergePatch(have, want *corev1.Node) ([]byte, error) {
 	before, err := json.Marshal(have)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"skiff/internal/clusterinfo"
 	"skiff/internal/hostnet"
 )
 
@@ -15,29 +14,28 @@ import (
 // addresses while the process runs. It is safe for concurrent use.
 type Addresses struct {
 	// fixed reports whether the user configured the addresses.
-	fixed bool
-	// ranges are the cluster's CIDRs. Addresses in them are ignored: they belong to pod bridges,
-	// such as one that an earlier run left behind. The node's address has the family of the first one.
-	ranges []netip.Prefix
+	fixed    bool
+	selector hostnet.Selector
 
 	mu          sync.Mutex
 	ips         []netip.Addr
 	subscribers []chan struct{}
 }
 
-// FindAddresses returns the configured addresses or, if there are none, the box's addresses outside
-// of the cluster's ranges. It falls back to loopback.
-func FindAddresses(named []netip.Addr, ranges ...[]netip.Prefix) (*Addresses, error) {
-	a := &Addresses{fixed: len(named) > 0, ips: named, ranges: slices.Concat(ranges...)}
+// FindAddresses returns the configured addresses, that of the cluster's primary family first. If there
+// are none, it returns those that the selector finds, and falls back to loopback.
+func FindAddresses(named []netip.Addr, selector hostnet.Selector) (*Addresses, error) {
+	a := &Addresses{fixed: len(named) > 0, ips: named, selector: selector}
+	if len(named) == 2 && len(selector.Ranges) > 0 && named[0].Is4() != selector.Ranges[0].Addr().Is4() {
+		a.ips = []netip.Addr{named[1], named[0]}
+	}
 	if a.fixed {
 		return a, nil
 	}
 	var err error
-	a.ips, err = hostnet.FindAddressesOrLoopback(a.unusable)
+	a.ips, err = selector.FindOrLoopback()
 	return a, err
 }
-
-func (a *Addresses) unusable(ip netip.Addr) bool { return clusterinfo.Unusable(a.ranges, ip) }
 
 // Get returns at least one address; the first is the primary one.
 func (a *Addresses) Get() []netip.Addr {
@@ -73,7 +71,7 @@ func (a *Addresses) Run(ctx context.Context, changed func([]netip.Addr) error) e
 	if a.fixed {
 		return nil
 	}
-	return hostnet.WatchAddresses(ctx, a.unusable, func(ips []netip.Addr) {
+	return a.selector.Watch(ctx, func(ips []netip.Addr) {
 		before := a.Get()
 		if slices.Equal(before, ips) {
 			return

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"skiff/agent/kubelet"
+	"skiff/internal/hostnet"
 	"skiff/runtime/containerd"
 	"skiff/runtime/containerd/images"
 )
@@ -42,7 +43,7 @@ func (i importer) PullImage(ctx context.Context, r images.PullRequest) ([]string
 		if err == nil {
 			return names, i.agent.ImagesImported(ctx, names)
 		}
-		errs = append(errs, err)
+		errs = append(errs, hostnet.ExplainPull(err))
 	}
 	return nil, errors.Join(errs...)
 }

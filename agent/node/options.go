@@ -11,6 +11,7 @@ import (
 
 	"skiff/agent/kubelet"
 	"skiff/internal/clusterinfo"
+	"skiff/internal/hostnet"
 	"skiff/internal/tlsconfig"
 	"skiff/proxy"
 )
@@ -23,6 +24,8 @@ type Options struct {
 	// ContainerdSocket is the path of a socket at which other programs on the box can use the embedded
 	// containerd; "" for none.
 	ContainerdSocket string
+	// Interface is the name of the link whose addresses the node uses; "" means any.
+	Interface string
 	// MTU is the MTU of the pods' links; 0 means the largest that fits.
 	MTU int
 	// Labels and Taints are set when the node registers.
@@ -37,6 +40,11 @@ type Options struct {
 	Kubelet kubelet.Options
 	// TLS configures the node's API.
 	TLS tlsconfig.Options
+}
+
+// Selector returns what chooses the node's addresses in a cluster with these ranges.
+func (o Options) Selector(ranges ...[]netip.Prefix) hostnet.Selector {
+	return hostnet.Selector{Ranges: slices.Concat(ranges...), Link: o.Interface}
 }
 
 // ConfigFor returns the configuration of a node with these addresses in the cluster described by

@@ -302,7 +302,7 @@ func restoreSteps(config string, restored restoredConfig, was string) (steps []s
 		"Start the server: skiff install (with --datastore-endpoint to keep the state in etcd)",
 		"Import the images that no registry has, because backups contain none: skiff images import FILE")
 	if at, err := netip.ParseAddrPort(was); err == nil && hostnet.CheckOwn("", at.Addr()) != nil {
-		if now, err := hostnet.FindAddresses(nil); err == nil {
+		if now, err := (hostnet.Selector{}).Find(); err == nil {
 			steps = append(steps, fmt.Sprintf("Tell the agents that know the server as %s its new address, there: skiff install --server https://%s", at, netip.AddrPortFrom(now[0], at.Port())))
 		}
 	}

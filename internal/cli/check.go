@@ -75,7 +75,7 @@ func serverBox(c *cli.Context) (check.Box, error) {
 		return check.Box{}, err
 	}
 	box := check.Box{
-		DataDir: cfg.DataDir, Role: datadir.Server, Overlay: cfg.Overlay, Built: version.Built(), Address: cfg.Address,
+		DataDir: cfg.DataDir, Role: datadir.Server, Overlay: cfg.Overlay, Built: version.Built(), Address: cfg.Address, Interface: cfg.Node.Interface,
 		Node: !cfg.DisableAgent, DNS: !cfg.DisableAgent && !cfg.Disabled("dns"), VolumeDirs: cfg.Node.VolumeDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
 		Ports:  []check.Port{{At: netip.AddrPortFrom(cfg.BindAddress, uint16(cfg.HTTPSPort)), Or: "choose another --https-port"}},
 		Own:    map[string][]netip.Addr{originOf(c, "node-ip"): cfg.NodeIPs, originOf(c, "bind-address"): {cfg.BindAddress}},
@@ -98,7 +98,7 @@ func agentBox(c *cli.Context) (check.Box, error) {
 		at = netip.IPv4Unspecified()
 	}
 	return check.Box{
-		DataDir: cfg.DataDir, Role: datadir.Agent, Overlay: overlay.VXLAN, Built: version.Built(), Address: cfg.Address,
+		DataDir: cfg.DataDir, Role: datadir.Agent, Overlay: overlay.VXLAN, Built: version.Built(), Address: cfg.Address, Interface: cfg.Node.Interface,
 		Node: true, DNS: true, VolumeDirs: cfg.Node.VolumeDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
 		Own:   map[string][]netip.Addr{originOf(c, "node-ip"): cfg.NodeIPs, originOf(c, "node-api-address"): {at}},
 		Ports: []check.Port{nodePort(at, "choose another --node-api-address")},

@@ -108,6 +108,7 @@ func nodeFlags() []cli.Flag {
 	return slices.Concat([]cli.Flag{
 		stringFlag("node-name", "", "name of this box's node, fixed at the first start (default: the host name)"),
 		listFlag("node-ip", "address of this box, one per IP family (default: the address of the interface with the default route)"),
+		stringFlag("node-interface", "", "network interface whose addresses the node uses, such as that of a VPN; it may appear after the start (default: the one with the default route)"),
 		stringFlag("container-runtime-endpoint", "", "CRI socket to use instead of the embedded containerd"),
 		stringFlag("containerd-socket", "", "socket to create for other programs that use containerd or CRI, such as nerdctl and crictl; whoever opens it controls this box (default: none)"),
 		stringFlag("mtu", "", "MTU of the pod network, in bytes (default: what fits the node's interface)"),

@@ -229,6 +229,7 @@ func (p *parser) node() node.Options {
 	return node.Options{
 		ContainerRuntimeEndpoint: p.String("container-runtime-endpoint"),
 		ContainerdSocket:         p.containerdSocket(),
+		Interface:                p.nodeInterface(),
 		MTU:                      p.mtu(),
 		Labels:                   p.labels("node-label"),
 		Taints:                   p.taints("node-taint"),
@@ -236,6 +237,17 @@ func (p *parser) node() node.Options {
 		VolumeDirs:               p.directories("volume-dir"),
 		Kubelet:                  p.kubelet(),
 	}
+}
+
+func (p *parser) nodeInterface() string {
+	name := p.String("node-interface")
+	switch {
+	case len(name) > 15 || strings.ContainsAny(name, "/: \t,"):
+		p.badf("node-interface", "%q cannot be the name of an interface, see `ip link`", name)
+	case name != "" && len(p.list("node-ip")) > 0:
+		p.badf("node-interface", "has no effect together with node-ip, set only one of them")
+	}
+	return name
 }
 
 func (p *parser) cloud() kubelet.CloudConfig {

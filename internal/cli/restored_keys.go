@@ -37,7 +37,7 @@ var restoredKeys = map[string]restoring{
 	"volume-dir": boxFile, "backup-to": boxFile, "backup-passphrase-file": boxFile,
 
 	// The box takes over the name of the other one, and the names and addresses at which clients know it.
-	"node-name": keep, "tls-san": keep, "https-port": keep,
+	"node-name": keep, "node-interface": keep, "tls-san": keep, "https-port": keep,
 	// These are checked at the start, or fit any box.
 	"mtu": keep, "node-label": keep, "node-taint": keep, "cloud-provider": keep, "containerd-socket": keep, "write-kubeconfig": keep, "audit-log-path": keep, "disable-agent": keep, "disable": keep,
 

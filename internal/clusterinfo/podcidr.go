@@ -37,10 +37,3 @@ func Contains(ranges []netip.Prefix, a netip.Addr) bool {
 	}
 	return false
 }
-
-// Unusable reports whether a node cannot use an address of its box as its own: the address is in one of
-// the cluster's ranges, or belongs to another IP family than the first of them. Then pods could not
-// reach the API servers.
-func Unusable(ranges []netip.Prefix, a netip.Addr) bool {
-	return len(ranges) > 0 && ranges[0].Addr().Is4() != a.Is4() || Contains(ranges, a)
-}

@@ -28,26 +28,3 @@ func TestBlocks(t *testing.T) {
 		}
 	}
 }
-
-func TestUnusable(t *testing.T) {
-	v4, v6 := []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16")}, []netip.Prefix{netip.MustParsePrefix("fd42::/48")}
-	for _, c := range []struct {
-		ranges  []netip.Prefix
-		address string
-		want    bool
-	}{
-		{nil, "192.0.2.1", false},
-		{nil, "2001:db8::1", false},
-		{v4, "192.0.2.1", false},
-		{v4, "10.42.0.1", true},
-		{v4, "2001:db8::1", true},
-		{v6, "2001:db8::1", false},
-		{v6, "fd42::1", true},
-		{v6, "192.0.2.1", true},
-		{append(v4, v6...), "fd42::1", true},
-	} {
-		if got := Unusable(c.ranges, netip.MustParseAddr(c.address)); got != c.want {
-			t.Errorf("%s with the ranges %v: %v", c.address, c.ranges, got)
-		}
-	}
-}

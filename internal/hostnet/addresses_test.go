@@ -81,7 +81,7 @@ func (b box) gateway(link netlink.Link, via string, metric int) {
 func (b box) found(last string) string {
 	b.Helper()
 	pods := netip.MustParsePrefix("10.42.0.0/16")
-	ips, err := find(pods.Contains, addrs(last))
+	ips, err := Selector{Ranges: []netip.Prefix{pods}}.find(addrs(last))
 	if errors.Is(err, ErrNoAddress) {
 		return ""
 	}
@@ -148,20 +148,63 @@ func TestFindIPv6(t *testing.T) {
 		b.must(netlink.AddrAdd(eth, a))
 	}
 	add("2001:db8::99/64", 0)
-	if got := b.found(""); got != "" {
-		t.Errorf("found the deprecated address %s", got)
-	}
+	b.selects(Selector{}, "", "a deprecated address")
 	add("2001:db8::7/64", 1000)
-	if got := b.found(""); got != "2001:db8::7" {
-		t.Errorf("with IPv6 alone: found %q", got)
-	}
+	b.selects(Selector{}, "2001:db8::7", "IPv6 alone")
+	b.selects(selector("10.42.0.0/16"), "", "IPv6 alone in a cluster of IPv4")
 	b.add(b.cable("idle", false), "192.0.2.7/24")
-	if got := b.found(""); got != "192.0.2.7" {
-		t.Errorf("with both: found %q", got)
+	b.selects(Selector{}, "192.0.2.7", "both")
+	b.selects(selector("fd42::/48"), "2001:db8::7", "both in a cluster of IPv6")
+}
+
+func selector(ranges ...string) (s Selector) {
+	for _, r := range ranges {
+		s.Ranges = append(s.Ranges, netip.MustParsePrefix(r))
 	}
-	if ips, err := find(netip.Addr.Is4, nil); err != nil || text(ips) != "2001:db8::7" {
-		t.Errorf("without IPv4: found %v, %v", ips, err)
+	return s
+}
+
+func (b box) selects(s Selector, want, why string) {
+	b.Helper()
+	if ips, err := s.Find(); text(ips) != want || (want == "") != errors.Is(err, ErrNoAddress) {
+		b.Errorf("%s: found %v, %v, want %q", why, ips, err, want)
 	}
+}
+
+// add6 adds an address that is usable at once. Its lifetime is in seconds; 0 means forever.
+func (b box) add6(link netlink.Link, addr string, flags, lifetime int) {
+	b.Helper()
+	a, err := netlink.ParseAddr(addr)
+	b.must(err)
+	a.Flags, a.ValidLft, a.PreferedLft = unix.IFA_F_NODAD|flags, lifetime, lifetime
+	b.must(netlink.AddrAdd(link, a))
+}
+
+func TestFindBothFamilies(t *testing.T) {
+	b := newBox(t)
+	both := selector("10.42.0.0/16", "fd42::/48")
+	eth, docker, tunnel := b.cable("eth", true), b.cable("docker", true), b.cable("tunnel", true)
+	b.add(eth, "192.0.2.7/24")
+	b.gateway(eth, "192.0.2.1", 0)
+	b.add6(docker, "fd00:d::1/64", 0, 0)
+	b.selects(both, "192.0.2.7", "a bridge of another program")
+	b.add6(tunnel, "2001:db8:6::2/64", 0, 0)
+	b.gateway(tunnel, "2001:db8:6::1", 0)
+	b.selects(both, "192.0.2.7 2001:db8:6::2", "an uplink for IPv6")
+
+	b.must(SetSysctl("net/ipv6/conf/eth/use_tempaddr", "2"))
+	b.must(SetSysctl("net/ipv6/conf/eth/accept_dad", "0"))
+	b.add6(eth, "2001:db8::7/64", unix.IFA_F_MANAGETEMPADDR, 1000)
+	b.selects(both, "192.0.2.7 2001:db8::7", "the same link, which also has a temporary address")
+	b.add6(eth, "2001:db8:1::7/64", 0, 0)
+	b.add6(eth, "2001:db8:2::7/64", 0, 1000)
+	b.selects(both, "192.0.2.7 2001:db8:1::7", "a configured address")
+	b.selects(selector("fd42::/48", "10.42.0.0/16"), "2001:db8:6::2 192.0.2.7", "IPv6 first")
+
+	both.Link = "vpn"
+	b.selects(both, "", "a missing interface")
+	b.add(b.cable("vpn", true), "100.64.0.7/32")
+	b.selects(both, "100.64.0.7", "the chosen interface")
 }
 
 func TestWatchFollows(t *testing.T) {
@@ -170,7 +213,7 @@ func TestWatchFollows(t *testing.T) {
 	defer cancel()
 	eth := b.cable("eth", true)
 	b.add(eth, "192.0.2.7/24")
-	// WatchAddresses must run on this thread, which is in the namespace. Each step starts when the
+	// Watch must run on this thread, which is in the namespace. Each step starts when the
 	// previous one was reported.
 	steps := []struct {
 		want string
@@ -193,7 +236,7 @@ func TestWatchFollows(t *testing.T) {
 		{"192.0.2.8", cancel},
 	}
 	var got []string
-	err := WatchAddresses(ctx, nil, func(ips []netip.Addr) {
+	err := Selector{}.Watch(ctx, func(ips []netip.Addr) {
 		got = append(got, text(ips))
 		steps[len(got)-1].then()
 	})

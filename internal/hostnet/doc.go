@@ -2,7 +2,8 @@
 // or be missing at boot; its networks, which the cluster's ranges must not overlap; and the remains
 // of other skiff instances.
 //
-//	ips, err := hostnet.FindAddresses(ignore)          // now
-//	err = hostnet.WatchAddresses(ctx, ignore, changed) // from now on
+//	s := hostnet.Selector{Ranges: pods}
+//	ips, err := s.Find()          // now
+//	err = s.Watch(ctx, changed)   // from now on
 //	err = hostnet.CheckRanges(map[string][]netip.Prefix{"cluster-cidr": pods})
 package hostnet

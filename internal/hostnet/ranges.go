@@ -26,6 +26,10 @@ var ownRoutes = []netlink.RouteProtocol{ServiceRoutes, OverlayRoutes, serverRout
 // linkPrefix is the prefix of the names of Skiff's own links.
 const linkPrefix = "skiff"
 
+// MinNetworkBits is the shortest prefix of a network. Routes with shorter ones count as default routes:
+// VPNs override those with 0.0.0.0/1 and 128.0.0.0/1, or 2000::/4 and fc00::/7.
+const MinNetworkBits = 8
+
 // Conflict is a range of the cluster that overlaps a network of the box. It implements error.
 type Conflict struct {
 	// Key is the configuration key of the range, such as cluster-cidr.
@@ -61,8 +65,38 @@ func FindConflict(ranges map[string][]netip.Prefix) (*Conflict, error) {
 	return nil, nil
 }
 
-// CheckRanges is like FindConflict, but returns a conflict as an error.
+// NetworksIn returns the box's networks that overlap one of the ranges, sorted.
+func NetworksIn(ranges []netip.Prefix) (list []netip.Prefix, err error) {
+	if len(ranges) == 0 {
+		return nil, nil
+	}
+	networks, err := networks()
+	for _, n := range networks {
+		if slices.ContainsFunc(ranges, n.prefix.Overlaps) {
+			list = append(list, n.prefix)
+		}
+	}
+	slices.SortFunc(list, netip.Prefix.Compare)
+	return slices.Compact(list), err
+}
+
+// CheckFamilies returns an error if one of the ranges, by key, is of IPv6, and the box has none.
+func CheckFamilies(ranges map[string][]netip.Prefix) error {
+	for _, key := range slices.Sorted(maps.Keys(ranges)) {
+		for _, r := range ranges[key] {
+			if r.Addr().Is6() && !HasIPv6() {
+				return fmt.Errorf("%s: %s needs IPv6, which is disabled on this box: set the sysctl net.ipv6.conf.all.disable_ipv6 to 0, and boot without ipv6.disable=1", key, r)
+			}
+		}
+	}
+	return nil
+}
+
+// CheckRanges returns the error of CheckFamilies, or the conflict that FindConflict finds.
 func CheckRanges(ranges map[string][]netip.Prefix) error {
+	if err := CheckFamilies(ranges); err != nil {
+		return err
+	}
 	conflict, err := FindConflict(ranges)
 	if err != nil {
 		return fmt.Errorf("compare the cluster's ranges with this box's networks: %w", err)
@@ -98,12 +132,21 @@ func networks() ([]network, error) {
 	return append(routed, addressed...), err
 }
 
-func routedNetworks(foreign map[int]string) (list []network, err error) {
+// allRoutes returns the routes of all tables. VPNs often have one of their own.
+func allRoutes() ([]netlink.Route, error) {
 	routes, err := Dump(func() ([]netlink.Route, error) {
-		return netlink.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Table: unix.RT_TABLE_MAIN}, netlink.RT_FILTER_TABLE)
+		return netlink.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
+	}
+	return routes, nil
+}
+
+func routedNetworks(foreign map[int]string) (list []network, err error) {
+	routes, err := allRoutes()
+	if err != nil {
+		return nil, err
 	}
 	for i := range routes {
 		r := &routes[i]
@@ -111,7 +154,7 @@ func routedNetworks(foreign map[int]string) (list []network, err error) {
 		if r.Type != unix.RTN_UNICAST || slices.Contains(ownRoutes, r.Protocol) {
 			continue
 		}
-		if prefix, ok := prefixOf(r.Dst); ok && prefix.Bits() > 0 && foreign[linkOf(r)] != "" {
+		if prefix, ok := prefixOf(r.Dst); ok && prefix.Bits() >= MinNetworkBits && foreign[linkOf(r)] != "" {
 			list = append(list, network{prefix, foreign[linkOf(r)]})
 		}
 	}

@@ -21,13 +21,13 @@ const (
 	resubscribe = time.Second
 )
 
-// WatchAddresses calls changed with the box's addresses, as returned by FindAddresses, as soon as
-// there are any, and after each change. A box that loses its address keeps it until there is
-// another one. WatchAddresses returns nil when ctx ends.
-func WatchAddresses(ctx context.Context, ignore func(netip.Addr) bool, changed func([]netip.Addr)) error {
+// Watch calls changed with the box's addresses, as returned by Find, as soon as
+// there are any, and after each change. A box that loses its primary address keeps it until there is
+// another one. Watch returns nil when ctx ends.
+func (s Selector) Watch(ctx context.Context, changed func([]netip.Addr)) error {
 	var last []netip.Addr
 	look := func() error {
-		now, err := find(ignore, last)
+		now, err := s.find(last)
 		if errors.Is(err, ErrNoAddress) {
 			return nil
 		}
@@ -99,7 +99,7 @@ func waitSettled(ctx context.Context, news <-chan struct{}) (open bool, err erro
 // changed, until ctx ends. It is closed if the subscription fails.
 func subscribe(ctx context.Context) (<-chan struct{}, error) {
 	addrs, routes, links := make(chan netlink.AddrUpdate), make(chan netlink.RouteUpdate), make(chan netlink.LinkUpdate)
-	// Errors close the channel, after which WatchAddresses subscribes again.
+	// Errors close the channel, after which Watch subscribes again.
 	ignore := func(error) {}
 	if err := netlink.AddrSubscribeWithOptions(addrs, ctx.Done(), netlink.AddrSubscribeOptions{ErrorCallback: ignore}); err != nil {
 		return nil, fmt.Errorf("subscribe to addresses: %w", err)

@@ -24,8 +24,8 @@ type Config struct {
 	// ServiceCIDRs are the ranges that are routed to loopback.
 	ServiceCIDRs []netip.Prefix
 	// Sources are the node's addresses. The box's processes use them as the source of packets to
-	// services. If a source is a loopback address, to which replies could not be routed, the kernel
-	// chooses another one.
+	// services. If a family has none, or a loopback address, to which replies could not be routed, the
+	// kernel chooses another one.
 	Sources []netip.Addr
 }
 
@@ -88,16 +88,16 @@ func routes(cfg Config, lo netlink.Link) (list []*netlink.Route) {
 			LinkIndex: lo.Attrs().Index, Dst: ipNet(netip.PrefixFrom(source, source.BitLen())),
 			Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL, Scope: netlink.SCOPE_HOST, Protocol: hostnet.ServiceRoutes,
 		})
-		i := slices.IndexFunc(cfg.Sources, func(a netip.Addr) bool { return a.Is4() == p.Addr().Is4() })
-		if i < 0 {
-			continue
-		}
+	}
+	for _, p := range cfg.ServiceCIDRs {
 		r := &netlink.Route{
 			LinkIndex: lo.Attrs().Index, Dst: ipNet(p),
 			Scope: netlink.SCOPE_LINK, Protocol: hostnet.ServiceRoutes, Priority: hostnet.DefaultMetric(p.Addr()),
 		}
-		if !cfg.Sources[i].IsLoopback() {
-			r.Src = cfg.Sources[i].AsSlice()
+		for _, a := range cfg.Sources {
+			if a.Is4() == p.Addr().Is4() && !a.IsLoopback() {
+				r.Src = a.AsSlice()
+			}
 		}
 		list = append(list, r)
 	}

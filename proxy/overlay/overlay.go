@@ -195,7 +195,9 @@ func (o *Overlay) sync(ctx context.Context) error {
 	err = errors.Join(unable, o.publish(ctx, self), reconcile(o.kernel, o.have, want))
 	o.have = want
 	if len(want) > 0 {
-		err = errors.Join(err, hostnet.SetSysctl("net/ipv4/ip_forward", "1"))
+		for _, b := range self.PodCIDRs {
+			err = errors.Join(err, hostnet.EnableForwarding(b.Addr()))
+		}
 	}
 	return o.report(append(problems, more...), err)
 }

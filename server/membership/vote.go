@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 
-	"skiff/internal/clusterinfo"
 	"skiff/internal/datadir"
 	"skiff/internal/hostnet"
 	"skiff/server/peertls"
@@ -60,9 +59,7 @@ func (l *Leaver) reachableAddress() (string, error) {
 	if hostnet.CheckOwn("", known.Addr()) == nil {
 		return l.self.Address, nil
 	}
-	now, err := hostnet.FindAddresses(func(a netip.Addr) bool {
-		return clusterinfo.Unusable(slices.Concat(l.marker.ClusterCIDRs, l.marker.ServiceCIDRs), a)
-	})
+	now, err := hostnet.Selector{Ranges: slices.Concat(l.marker.ClusterCIDRs, l.marker.ServiceCIDRs)}.Find()
 	if err != nil {
 		return "", err
 	}

@@ -12,6 +12,8 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"skiff/internal/hostnet"
 )
 
 func (m *Manager) pull(ctx context.Context, r Request, spec *runtimeapi.ImageSpec) (*runtimeapi.Image, error) {
@@ -36,7 +38,7 @@ func (m *Manager) pull(ctx context.Context, r Request, spec *runtimeapi.ImageSpe
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		failure := m.failed(r, err)
+		failure := m.failed(r, hostnet.ExplainPull(err))
 		m.explainMissingDigest(ctx, r)
 		m.explainPullPolicy(ctx, r, spec)
 		return nil, failure

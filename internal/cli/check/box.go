@@ -96,9 +96,16 @@ func (b Box) address(context.Context) Result {
 	}
 	a, err := b.Address()
 	if err != nil {
-		if other, err := hostnet.FindAddresses(nil); err == nil && other[0].Is6() {
+		other, err := hostnet.Selector{Link: b.Interface}.Find()
+		switch {
+		case err == nil && other[0].Is6():
 			return warn("only "+other[0].String()+", but the cluster's ranges are of IPv4",
 				"for a cluster of IPv6, set --cluster-cidr fd42::/48 --service-cidr fd43::/112; otherwise, no other box can reach this one")
+		case err == nil:
+			return warn("only "+other[0].String()+", but the cluster's first ranges are of IPv6",
+				"put ranges of IPv4 first in --cluster-cidr and --service-cidr; otherwise, no other box can reach this one")
+		case b.Interface != "":
+			return warn("none on "+b.Interface, "set the interface up, or correct --node-interface; until then no other box can reach this one")
 		}
 		return warn("none except loopback", "connect the box to a network, or set --node-ip; until then no other box can reach it")
 	}

@@ -113,6 +113,8 @@ type Box struct {
 	Built time.Time
 	// Address returns the address at which others reach the box.
 	Address func() (netip.Addr, error)
+	// Interface is the link that the address must be on; "" means any.
+	Interface string
 	// Own maps flags to the addresses that they set, and that the box must have. Flags are named with
 	// the place where they are set.
 	Own map[string][]netip.Addr

@@ -65,6 +65,10 @@ func (b Box) otherPods() Result {
 // ranges looks for networks of the box that overlap the cluster's address ranges. With such a
 // network, the server would not start.
 func (b Box) ranges(context.Context) Result {
+	if err := hostnet.CheckFamilies(b.Ranges); err != nil {
+		found, do, _ := strings.Cut(err.Error(), " on this box: ")
+		return fail(found, do)
+	}
 	conflict, err := hostnet.FindConflict(b.Ranges)
 	if err != nil {
 		return warn(err.Error(), "cannot list the box's networks")

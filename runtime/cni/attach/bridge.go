@@ -118,17 +118,13 @@ func noDAD(addr *netlink.Addr) {
 
 func enableForwarding(s Spec) error {
 	for _, a := range s.Addresses {
-		if a.IP.Is4() {
-			// Disable redirects: pods on one bridge must communicate through the gateway, because
-			// they have no route to each other.
-			if err := setSysctls("net/ipv4/ip_forward", "1", "net/ipv4/conf/"+s.Bridge+"/send_redirects", "0"); err != nil {
-				return err
-			}
-		} else if err := setSysctls("net/ipv6/conf/all/forwarding", "1"); err != nil {
+		if err := hostnet.EnableForwarding(a.IP); err != nil {
 			return err
 		}
 	}
-	return nil
+	// Disable redirects: pods on one bridge must communicate through the gateway, because they have no
+	// route to each other.
+	return setSysctls("net/ipv4/conf/"+s.Bridge+"/send_redirects", "0")
 }
 
 // setSysctls sets sysctls, given as pairs of name and value.

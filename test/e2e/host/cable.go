@@ -34,27 +34,29 @@ func (h *Host) setPort(set func(netlink.Link) error) {
 	}
 }
 
-// Renumber replaces the host's address with another one of its network, as after an expired DHCP
-// lease.
+// Renumber replaces the host's addresses with others of its network, as after an expired DHCP lease.
 func (h *Host) Renumber() {
 	h.t.Helper()
-	old := netip.PrefixFrom(h.Addr, h.network.prefix.Bits())
-	addr := h.network.next()
+	old, addr := h.network.addresses(h.Addr), h.network.next().Addr()
 	err := h.place.inside(func() error {
-		if err := removeAddress(uplink, old); err != nil {
-			return err
+		for _, a := range old {
+			if err := removeAddress(uplink, a); err != nil {
+				return err
+			}
 		}
-		return addressUplink(addr, h.way())
+		return h.network.configure(addr, h.way())
 	})
 	if err != nil {
 		h.t.Fatalf("renumber %s: %v", h.Name, err)
 	}
-	h.Addr = addr.Addr()
+	h.Addr = addr
 	// State that skiff leaves behind is found by comparison with the initial state, so use the new
-	// address there.
-	said := regexp.MustCompile(`\b` + regexp.QuoteMeta(old.Addr().String()) + `\b`)
-	for i, line := range h.empty {
-		h.empty[i] = said.ReplaceAllString(line, h.Addr.String())
+	// addresses there.
+	for family, now := range h.Addrs() {
+		said := regexp.MustCompile(`\b` + regexp.QuoteMeta(old[family].Addr().String()) + `\b`)
+		for i, line := range h.empty {
+			h.empty[i] = said.ReplaceAllString(line, now.String())
+		}
 	}
 }
 

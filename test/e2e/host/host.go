@@ -10,6 +10,12 @@
 //	h.Start()
 //	other.StartAgent(h)               // `skiff agent`, a node of h's cluster
 //
+// For IPv6 or both families:
+//
+//	lan := host.NewNetworkOf(t, host.DualStack)
+//	h := host.New(t, host.Config{Network: lan})   // h.Addrs() has both addresses
+//	h.Start(host.DualStack.Flags()...)
+//
 // Hosts that share a Network can reach each other, and a Network can be behind another, so that
 // its hosts also reach those of the outer one. Tests can disconnect hosts, change their addresses, and simulate power failures. At the
 // end of a test, everything that runs is stopped and uninstalled. The test fails if anything is
@@ -38,8 +44,9 @@ type Config struct {
 	// DiskSize is the size of a separate file system for the data directory, in bytes; 0 means that
 	// the data directory is on the machine's own.
 	DiskSize int64
-	// Gateway is the gateway of the default route. It must be on the Network. The default is that
-	// of the Network, which only has one if it is behind another.
+	// Gateway is the gateway of the default route. It must be the Addr of a host on the Network, which
+	// is then the gateway for all families. The default is that of the Network, which only has one if
+	// it is behind another.
 	Gateway netip.Addr
 	// NodeName is the name of the host's node, "box" by default.
 	NodeName string
@@ -58,7 +65,7 @@ type Host struct {
 	// the host uses.
 	DataDir, Kubeconfig, ConfigFile string
 	NodeName                        string
-	// Addr is the host's own address.
+	// Addr is the host's own address, of the primary family; see Addrs.
 	Addr netip.Addr
 	// Binary is the skiff executable that runs on the host.
 	Binary string

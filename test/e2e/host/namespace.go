@@ -125,7 +125,7 @@ func addressUplink(addr netip.Prefix, gateway netip.Addr) error {
 	if err := addAddress(uplink, addr); err != nil || !gateway.IsValid() {
 		return err
 	}
-	if err := netlink.RouteAdd(&netlink.Route{Gw: gateway.AsSlice()}); err != nil {
+	if err := netlink.RouteReplace(&netlink.Route{Gw: gateway.AsSlice()}); err != nil {
 		return fmt.Errorf("add a default route by way of %s: %w", gateway, err)
 	}
 	return nil
@@ -155,7 +155,11 @@ func removeAddress(name string, addr netip.Prefix) error {
 }
 
 func linkAddress(p netip.Prefix) *netlink.Addr {
-	return &netlink.Addr{IPNet: &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}}
+	addr := &netlink.Addr{IPNet: &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}}
+	if p.Addr().Is6() {
+		addr.Flags = unix.IFA_F_NODAD
+	}
+	return addr
 }
 
 func linkUp(name string) error {

@@ -15,7 +15,7 @@ import (
 // hidden is the address range of networks behind others, TEST-NET-3 (RFC 5737).
 var hidden = netip.MustParsePrefix("203.0.113.0/24")
 
-// NewNetworkBehind creates a network behind a NAT router: its hosts can reach the outer network
+// NewNetworkBehind creates a network of IPv4 behind a NAT router: its hosts can reach the outer network
 // with the router's address, but cannot be reached from there. It is removed at the end of the
 // test.
 func NewNetworkBehind(t testing.TB, outer *Network) *Network {
@@ -27,7 +27,7 @@ func NewNetworkBehind(t testing.TB, outer *Network) *Network {
 		return errors.Join(addAddress(bridge, inner), os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
 	})
 	if err == nil {
-		err = outer.attach(n.place, outer.next(), netip.Addr{})
+		err = outer.attach(n.place, outer.next().Addr(), netip.Addr{})
 	}
 	if err == nil {
 		err = n.place.masquerade()

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -138,10 +137,8 @@ func (h *Host) connect() error {
 		h.Addr = alone.Addr()
 		return h.place.linkToNowhere()
 	}
-	addr := netip.PrefixFrom(h.Addr, h.network.prefix.Bits())
 	if !h.Addr.IsValid() {
-		addr = h.network.next()
-		h.Addr = addr.Addr()
+		h.Addr = h.network.next().Addr()
 	}
-	return h.network.attach(h.place, addr, h.way())
+	return h.network.attach(h.place, h.Addr, h.way())
 }

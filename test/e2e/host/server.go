@@ -1,6 +1,7 @@
 package host
 
 import (
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,7 +22,7 @@ func (h *Host) Launch(flags ...string) {
 }
 
 // URL returns the URL of the host's server.
-func (h *Host) URL() string { return "https://" + h.Addr.String() + ":6443" }
+func (h *Host) URL() string { return "https://" + netip.AddrPortFrom(h.Addr, 6443).String() }
 
 // Token returns the token with which nodes join the host's server.
 func (h *Host) Token() string {

@@ -59,7 +59,7 @@ func readState(ns netns.NsHandle) (State, error) {
 	}
 	for _, r := range routes {
 		// The kernel creates the IPv6 routes some time after a link is up.
-		if r.Dst != nil && (r.Dst.IP.IsLinkLocalUnicast() || r.Dst.IP.IsMulticast()) {
+		if r.Dst != nil && (r.Dst.IP.IsLinkLocalUnicast() || r.Dst.IP.IsMulticast()) || r.Family == netlink.FAMILY_V6 && r.Protocol == unix.RTPROT_KERNEL {
 			continue
 		}
 		s = append(s, fmt.Sprintf("route %v", r))
@@ -82,12 +82,14 @@ func readLinks(kernel *netlink.Handle) (State, error) {
 	var s State
 	for _, l := range links {
 		s = append(s, fmt.Sprintf("link %s (%s)", l.Attrs().Name, l.Type()))
-		addrs, err := hostnet.Dump(func() ([]netlink.Addr, error) { return kernel.AddrList(l, netlink.FAMILY_V4) })
+		addrs, err := hostnet.Dump(func() ([]netlink.Addr, error) { return kernel.AddrList(l, netlink.FAMILY_ALL) })
 		if err != nil {
 			return nil, fmt.Errorf("list addresses of %s: %w", l.Attrs().Name, err)
 		}
 		for _, a := range addrs {
-			s = append(s, fmt.Sprintf("address %s of %s", a.IPNet, l.Attrs().Name))
+			if a.IP.To4() != nil || !a.IP.IsLinkLocalUnicast() {
+				s = append(s, fmt.Sprintf("address %s of %s", a.IPNet, l.Attrs().Name))
+			}
 		}
 	}
 	return s, nil

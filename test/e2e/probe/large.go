@@ -19,9 +19,9 @@ const patience = time.Minute
 func echo(ctx context.Context, out io.Writer, address string, size int, whole bool) error {
 	dialer := net.Dialer{Timeout: timeout}
 	if whole {
-		dialer.Control = func(_, _ string, c syscall.RawConn) error { return forbidFragments(c) }
+		dialer.Control = func(network, _ string, c syscall.RawConn) error { return forbidFragments(network, c) }
 	}
-	conn, err := dialer.DialContext(ctx, "udp4", address)
+	conn, err := dialer.DialContext(ctx, "udp", address)
 	if err != nil {
 		return err
 	}
@@ -41,10 +41,14 @@ func echo(ctx context.Context, out io.Writer, address string, size int, whole bo
 	return compare(out, sent, back[:n])
 }
 
-func forbidFragments(c syscall.RawConn) error {
+func forbidFragments(network string, c syscall.RawConn) error {
+	level, option := syscall.IPPROTO_IP, syscall.IP_MTU_DISCOVER
+	if network == "udp6" {
+		level, option = syscall.IPPROTO_IPV6, syscall.IPV6_MTU_DISCOVER
+	}
 	var failed error
 	err := c.Control(func(fd uintptr) {
-		failed = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_MTU_DISCOVER, syscall.IP_PMTUDISC_DO)
+		failed = syscall.SetsockoptInt(int(fd), level, option, syscall.IP_PMTUDISC_DO)
 	})
 	return errors.Join(err, failed)
 }
