@@ -180,6 +180,10 @@ bench-proxy: build ## compare services with kube-proxy in nftables mode, for doc
 	@scripts/peers kube-proxy
 	go test -run XXX -bench Proxies -benchtime 1x -timeout 20m ./test/bench
 
+.PHONY: bench-failover
+bench-failover: build ## measure how fast the address of a load balancer moves to another node, for docs/load-balancers.md; needs root, takes 5 minutes
+	go test -run XXX -bench AddressFailover -benchtime $(or $(COUNT),10)x -timeout 30m ./test/bench
+
 .PHONY: footprint
 footprint: build ## measure the resources and startup time of an idle server and an idle agent; needs root, takes 5 minutes
 	@scripts/footprint

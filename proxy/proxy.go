@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
 	"skiff/internal/hostnet"
@@ -23,6 +24,7 @@ import (
 	"skiff/proxy/dns"
 	"skiff/proxy/firewall"
 	"skiff/proxy/healthcheck"
+	"skiff/proxy/lb"
 	"skiff/proxy/loopback"
 	"skiff/proxy/nft"
 	"skiff/proxy/service"
@@ -43,6 +45,8 @@ type Config struct {
 	// DNSConfig is an informer for only the ConfigMap with which users configure DNS. The caller
 	// runs it. nil means the default settings.
 	DNSConfig cache.SharedIndexInformer
+	// Client reports on load balancers as the node. nil reports nothing.
+	Client kubernetes.Interface
 	// DisableServices and DisableDNS leave services and the cluster's DNS to other programs.
 	DisableServices, DisableDNS bool
 }
@@ -64,6 +68,8 @@ type Proxy struct {
 	kernel  *kernel
 	healthz *healthcheck.Proxy
 	dns     *dns.Server
+	// balancer is the node's part of the load balancers.
+	balancer *lb.Balancer
 
 	mu      sync.Mutex
 	nodeIPs []netip.Addr
@@ -98,7 +104,8 @@ func New(cfg Config, factory informers.Factory) (*Proxy, error) {
 		return nil, err
 	}
 	p.healthz = healthcheck.NewProxy(p.proxier.health, p.kernel.families())
-	return p, nil
+	p.balancer, err = lb.New(lb.Config{NodeName: cfg.NodeName, Client: cfg.Client, Slices: p.proxier.slicesOf, SetHost: p.proxier.setHost}, factory)
+	return p, err
 }
 
 // localDNS returns the service addresses on which this node serves DNS itself.
@@ -139,9 +146,23 @@ func (p *Proxy) Run(ctx context.Context, ready func()) error {
 		group.Go(func() error { return p.healthz.Run(ctx, fmt.Sprintf(":%d", healthcheck.Port)) })
 		group.Go(func() error { return p.proxier.healthServer.Run(ctx) })
 	}
-	start(p.proxier != nil, p.proxier.run)
+	start(p.proxier != nil, p.runServices)
 	start(p.dns != nil, p.dns.Run)
 	return group.Wait()
+}
+
+// runServices runs the proxier and the load balancers. The first rules need to know which ports of the
+// box are free, and an address must not be announced before there are rules for it.
+func (p *Proxy) runServices(ctx context.Context, ready func()) error {
+	if err := p.balancer.Prepare(ctx); err != nil {
+		return err
+	}
+	var balancer errgroup.Group
+	err := p.proxier.run(ctx, func() {
+		balancer.Go(func() error { p.balancer.Run(ctx); return nil })
+		ready()
+	})
+	return errors.Join(err, balancer.Wait())
 }
 
 // passFirewalls lets the pods' packets through other programs' firewalls until ctx ends. Most boxes have
@@ -187,6 +208,7 @@ func (p *Proxy) Collectors() (list []prometheus.Collector) {
 		list = append(list, p.proxier.metrics.collectors()...)
 		list = append(list, p.kernel.collectors()...)
 		list = append(list, p.healthz.Collectors()...)
+		list = append(list, p.balancer)
 	}
 	return list
 }
@@ -197,7 +219,7 @@ func AcceptDirectConnections() error { return nft.AcceptDirectConnections() }
 
 // Remove removes everything that a Proxy has created on this box: rules, addresses and routes.
 func Remove(clusterDNS []netip.Addr) error {
-	return errors.Join(nft.Delete(), firewall.Remove(), loopback.Remove(clusterDNS), hostnet.RemoveServerRoutes())
+	return errors.Join(lb.Remove(), nft.Delete(), firewall.Remove(), loopback.Remove(clusterDNS), hostnet.RemoveServerRoutes())
 }
 
 const (

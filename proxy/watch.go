@@ -146,6 +146,18 @@ func (p *proxier) setNodeIPs(ips []netip.Addr) {
 	p.setNode(func(n *service.Node) { n.IPs = ips })
 }
 
+// setHost changes what load balancers can use of the node.
+func (p *proxier) setHost(host service.Host) {
+	p.mu.Lock()
+	p.node.Host = host
+	p.mu.Unlock()
+	for _, o := range p.services.GetIndexer().List() {
+		if svc := o.(*corev1.Service); service.SourceOf(svc) == service.NodeAddresses {
+			p.mark(svc.Namespace + "/" + svc.Name)
+		}
+	}
+}
+
 // setNode changes the properties of the node, and marks all services as dirty.
 func (p *proxier) setNode(change func(*service.Node)) {
 	p.mu.Lock()

@@ -133,6 +133,7 @@ type setting struct {
 
 func (c *Config) common() []setting {
 	return []setting{
+		{[]string{"load-balancer-pool"}, &c.LoadBalancerPools},
 		{[]string{"anonymous-auth"}, &c.Authentication.Anonymous},
 		{[]string{"authentication-config"}, &c.Authentication.Text},
 		{[]string{

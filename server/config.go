@@ -19,6 +19,7 @@ import (
 	"skiff/server/authn"
 	"skiff/server/authz"
 	"skiff/server/backup"
+	"skiff/server/controllers/loadbalancer"
 	"skiff/server/encryption"
 	"skiff/server/join"
 	"skiff/store/etcd"
@@ -80,6 +81,8 @@ type Config struct {
 	ServiceCIDRs []netip.Prefix
 	// ExternalIPCIDRs are the ranges that services may use in spec.externalIPs.
 	ExternalIPCIDRs []netip.Prefix
+	// LoadBalancerPools are the addresses for services of type LoadBalancer.
+	LoadBalancerPools loadbalancer.Pools
 	// ClusterDNS are the service IPs of the cluster DNS; none means DefaultClusterDNS.
 	ClusterDNS    []netip.Addr
 	ClusterDomain string
@@ -119,7 +122,7 @@ func ReservedLabel(key string) bool {
 }
 
 // Parts lists the valid values of Disable. Disabling controllers also disables manifests.
-var Parts = []string{"dns", "proxy", "scheduler", "controllers", "manifests", "local-storage"}
+var Parts = []string{"dns", "proxy", "scheduler", "controllers", "manifests", "local-storage", "servicelb"}
 
 // Validate fills in defaults and returns all mistakes, one per line.
 func (c *Config) Validate() error {
@@ -151,6 +154,7 @@ func (c *Config) Validate() error {
 	errs = append(errs, c.Backup.Validate(c.DataDir)...)
 	errs = append(errs, c.Encryption.Validate()...)
 	errs = append(errs, c.validateNetwork()...)
+	errs = append(errs, c.validatePools()...)
 	errs = append(errs, c.NodeLoss.validate()...)
 	errs = append(errs, c.Audit.Validate()...)
 	errs = append(errs, c.Authentication.Validate(c.ClusterDomain)...)

@@ -295,7 +295,7 @@ func (cp *controlPlane) admissionChain(rights authorizer.UnconditionalAuthorizer
 	chain := plugins.New(plugins.Deps{
 		Informers: cp.informers, Client: cp.admin, Authorizer: rights, Tolerations: cp.cfg.NodeLoss.tolerations(),
 		ExternalIPs: cp.cfg.ExternalIPCIDRs, Options: cp.cfg.Admission.options, Starter: cp.bootstrapUser, WebhookMetrics: cp.webhooks,
-		Params: cp.policyParams, PolicyMetrics: cp.policies,
+		Params: cp.policyParams, PolicyMetrics: cp.policies, ServiceLB: !cp.cfg.loadBalancer().Disabled,
 		Services: &nodeconn.ServiceDialer{
 			Services: cp.informers.Services().Lister(), Endpoints: cp.informers.EndpointSlices().Lister(), Nodes: cp.nodes,
 		},

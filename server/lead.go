@@ -150,6 +150,7 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 		NodeIPAM:                 nodeipam.Config{ClusterCIDRs: cfg.ClusterCIDRs, MaskSize4: clusterinfo.PodCIDRMaskSizeIPv4, MaskSize6: clusterinfo.PodCIDRMaskSizeIPv6},
 		ServiceCIDRs:             cfg.ServiceCIDRs,
 		ReservedPorts:            cfg.reservedPorts(),
+		LoadBalancer:             cfg.loadBalancer(),
 		ClusterDNS:               cfg.dnsAddresses(),
 		ClusterInfo:              clusterinfocontroller.Config{Info: l.clusterInfo, Changed: l.infoChanged},
 		DiscoveryChanged:         l.aggregator.DiscoveryChanged(),

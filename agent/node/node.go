@@ -137,6 +137,7 @@ func New(cfg Config, deps kubelet.Deps, factory informers.Factory) (*Node, error
 	deps.Pods, deps.Nodes, deps.Services = factory.Pods().Informer(), factory.Nodes().Informer(), factory.Services().Informer()
 	deps.DefaultPod = func(p *corev1.Pod) { defaults.PodSpec(&p.Spec) }
 	cfg.Kubelet.ReservedPorts, cfg.Proxy.ReservedPorts = cfg.ReservedPorts, cfg.ReservedPorts
+	cfg.Proxy.Client = deps.Client
 	n := &Node{cfg: cfg, deps: deps, ips: cfg.Kubelet.NodeIPs, lease: cfg.Kubelet.LeaseDuration}
 	err := n.makeOverlay(factory)
 	if err != nil || cfg.DisableProxy {

@@ -130,6 +130,7 @@ func controlPlaneFlags() []cli.Flag {
 		listFlag("cluster-cidr", "address range for pods, one per IP family", "10.42.0.0/16"),
 		serviceCIDRFlag(),
 		listFlag("external-ip-cidr", "address range that services may use in externalIPs (default: none)"),
+		listFlag("load-balancer-pool", "addresses for services of type LoadBalancer: [NAME=]CIDR or [NAME=]FIRST-LAST (default: the nodes' own addresses)"),
 		clusterDNSFlag(),
 		stringFlag("overlay", string(overlay.VXLAN), "network between the pods of different nodes: "+overlay.ModeNames()),
 		stringFlag("cluster-domain", "cluster.local", "domain of the cluster's DNS names"),

@@ -21,6 +21,7 @@ import (
 	"skiff/server"
 	"skiff/server/audit"
 	"skiff/server/backup"
+	"skiff/server/controllers/loadbalancer"
 )
 
 // parser reads typed values from a command's flags and collects the errors, so that
@@ -45,6 +46,14 @@ func (p *parser) err() error {
 // list returns the flag's values except for empty ones, which come from empty variables.
 func (p *parser) list(flag string) []string {
 	return slices.DeleteFunc(p.StringSlice(flag), func(s string) bool { return s == "" })
+}
+
+func (p *parser) pools(flag string) loadbalancer.Pools {
+	pools, errs := loadbalancer.ParsePools(p.list(flag))
+	for _, err := range errs {
+		p.badf(flag, "%w", err)
+	}
+	return pools
 }
 
 // nodeName returns the name of the node in lower case, like upstream's kubelet.

@@ -41,7 +41,7 @@ var restoredKeys = map[string]restoring{
 	// These are checked at the start, or fit any box.
 	"mtu": keep, "node-label": keep, "node-taint": keep, "cloud-provider": keep, "containerd-socket": keep, "write-kubeconfig": keep, "audit-log-path": keep, "disable-agent": keep, "disable": keep,
 
-	"cluster-cidr": keep, "service-cidr": keep, "external-ip-cidr": keep, "cluster-dns": keep, "cluster-domain": keep, "overlay": keep,
+	"cluster-cidr": keep, "service-cidr": keep, "external-ip-cidr": keep, "load-balancer-pool": keep, "cluster-dns": keep, "cluster-domain": keep, "overlay": keep,
 	"node-monitor-grace-period": keep, "default-not-ready-toleration-seconds": keep, "default-unreachable-toleration-seconds": keep,
 	"tls-min-version": keep, "tls-cipher-suites": keep, "log-level": keep, "log-format": keep, "profiling": keep,
 	"max-requests-inflight": keep, "max-mutating-requests-inflight": keep, "goaway-chance": keep, "runtime-config": keep,

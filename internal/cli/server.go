@@ -154,6 +154,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 			PassphraseFile: c.String("encryption-passphrase-file"),
 		},
 	}
+	cfg.LoadBalancerPools = p.pools("load-balancer-pool")
 	cfg.Datastore.Endpoints, cfg.Datastore.CAFile = p.list("datastore-endpoint"), c.String("datastore-cafile")
 	cfg.Datastore.CertFile, cfg.Datastore.KeyFile = c.String("datastore-certfile"), c.String("datastore-keyfile")
 	if err := checkServerURL(cfg.Server); err != nil {

@@ -26,20 +26,15 @@ type Reserved struct {
 	ranges Ranges
 	// nodes are the addresses of all nodes and API servers.
 	nodes map[netip.Addr]bool
-	ports map[port]bool
-}
-
-type port struct {
-	protocol Protocol
-	number   uint16
+	ports map[Port]bool
 }
 
 // Reserve returns the reserved frontends of a cluster with these nodes. apiServers are the endpoint
 // slices of the Service default/kubernetes.
 func Reserve(ranges Ranges, nodes []*corev1.Node, apiServers []*discoveryv1.EndpointSlice) *Reserved {
-	r := &Reserved{ranges: ranges, nodes: map[netip.Addr]bool{}, ports: map[port]bool{}}
+	r := &Reserved{ranges: ranges, nodes: map[netip.Addr]bool{}, ports: map[Port]bool{}}
 	for _, p := range ranges.Ports {
-		r.ports[port{protocolOf(p.Protocol), uint16(p.HostPort)}] = true
+		r.ports[Port{protocolOf(p.Protocol), uint16(p.HostPort)}] = true
 	}
 	for _, n := range nodes {
 		for _, a := range n.Status.Addresses {
@@ -52,7 +47,7 @@ func Reserve(ranges Ranges, nodes []*corev1.Node, apiServers []*discoveryv1.Endp
 	for _, slice := range apiServers {
 		for _, p := range slice.Ports {
 			if p.Port != nil {
-				r.ports[port{protocolOf(ptr.Deref(p.Protocol, corev1.ProtocolTCP)), uint16(*p.Port)}] = true
+				r.ports[Port{protocolOf(ptr.Deref(p.Protocol, corev1.ProtocolTCP)), uint16(*p.Port)}] = true
 			}
 		}
 		for i := range slice.Endpoints {
@@ -68,6 +63,12 @@ func Reserve(ranges Ranges, nodes []*corev1.Node, apiServers []*discoveryv1.Endp
 func (r *Reserved) Equal(o *Reserved) bool {
 	return r != nil && o != nil && maps.Equal(r.nodes, o.nodes) && maps.Equal(r.ports, o.ports)
 }
+
+// IsNode reports whether a node or an API server has an address.
+func (r *Reserved) IsNode(a netip.Addr) bool { return r != nil && r.nodes[a] }
+
+// IsNodesPort reports whether nodes or API servers need a port of their addresses.
+func (r *Reserved) IsNodesPort(p Port) bool { return r != nil && r.ports[p] }
 
 // External reports whether a Service may request frontends that conflict with addresses of nodes.
 func External(svc *corev1.Service) bool {
@@ -96,7 +97,7 @@ func (r *Reserved) Refuse(field Field, f Frontend) string {
 	if r == nil {
 		return ""
 	}
-	needed := r.ports[port{f.Protocol, f.Port}]
+	needed := r.ports[Port{f.Protocol, f.Port}]
 	contains := func(p netip.Prefix) bool { return p.Contains(f.Addr) }
 	switch {
 	case field == NodePorts:

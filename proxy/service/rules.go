@@ -21,6 +21,8 @@ type Node struct {
 	IPs []netip.Addr
 	// Reserved determines the frontends that services cannot have.
 	Reserved *Reserved
+	// Host is what load balancers can use of this node.
+	Host Host
 }
 
 // LabelProxyName is the label of services that are implemented by another program.
@@ -99,12 +101,10 @@ func (c *compiler) family(clusterIP netip.Addr, all []*discoveryv1.EndpointSlice
 			c.add(ExternalIPs, addr, c.port.Port, c.external())
 		}
 	}
-	for _, ip := range c.loadBalancerAddresses() {
-		if addr, err := netip.ParseAddr(ip); err == nil && addr.Is4() == clusterIP.Is4() {
-			b := c.external()
-			b.Sources = c.sources(addr)
-			c.add(LoadBalancerIngress, addr, c.port.Port, b)
-		}
+	for _, addr := range c.loadBalancerAddresses(clusterIP.Is4()) {
+		b := c.external()
+		b.Sources = c.sources(addr)
+		c.add(LoadBalancerIngress, addr, c.port.Port, b)
 	}
 	if c.port.NodePort != 0 {
 		c.add(NodePorts, unspecified(clusterIP), c.port.NodePort, c.external())
@@ -121,21 +121,12 @@ func (c *compiler) external() *Backend {
 	return &Backend{Endpoints: c.cluster, Masquerade: MasqueradeAlways}
 }
 
-func (c *compiler) loadBalancerAddresses() (addresses []string) {
-	for _, ingress := range c.svc.Status.LoadBalancer.Ingress {
-		if ingress.IP != "" && (ingress.IPMode == nil || *ingress.IPMode == corev1.LoadBalancerIPModeVIP) {
-			addresses = append(addresses, ingress.IP)
-		}
-	}
-	return addresses
-}
-
 // sources returns the ranges from which a load balancer's IP accepts packets. If they include the
 // node's own addresses, the IP itself is added, because packets from the node to the IP may have
 // the IP as their source, too.
 func (c *compiler) sources(balancer netip.Addr) (allowed []netip.Prefix) {
-	ownToo := false
-	for _, text := range c.svc.Spec.LoadBalancerSourceRanges {
+	ranges, ownToo := sourceRanges(c.svc), false
+	for _, text := range ranges {
 		p, err := netip.ParsePrefix(strings.TrimSpace(text))
 		if err != nil || p.Addr().Is4() != balancer.Is4() {
 			continue
@@ -143,7 +134,7 @@ func (c *compiler) sources(balancer netip.Addr) (allowed []netip.Prefix) {
 		allowed = append(allowed, p.Masked())
 		ownToo = ownToo || slices.ContainsFunc(c.node.IPs, p.Contains)
 	}
-	if len(c.svc.Spec.LoadBalancerSourceRanges) > 0 && (ownToo || len(allowed) == 0) {
+	if len(ranges) > 0 && (ownToo || len(allowed) == 0) {
 		// If all ranges are of the other family, accept only the IP itself.
 		allowed = append(allowed, netip.PrefixFrom(balancer, balancer.BitLen()))
 	}

@@ -36,6 +36,10 @@ func TestCompile(t *testing.T) {
 			}
 			svc, list := decode(t, archive.Files[0].Data)
 			node := service.Node{Name: "n1", Zone: "z1", LocalDNS: []netip.Addr{netip.MustParseAddr("10.43.0.10")}, IPs: []netip.Addr{netip.MustParseAddr("192.0.2.7")}}
+			node.Host = service.Host{
+				Addresses: []netip.Addr{node.IPs[0], netip.MustParseAddr("203.0.113.7")},
+				Free:      map[service.Port]bool{{Protocol: service.TCP, Number: 80}: true, {Protocol: service.TCP, Number: 443}: true},
+			}
 			got := describe(service.Compile(node, svc, list))
 			if *update {
 				archive.Files[1].Data = []byte(got)

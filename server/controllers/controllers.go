@@ -20,6 +20,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"skiff/internal/informers"
+	"skiff/proxy/service"
 	"skiff/server/controllers/apiserviceavailability"
 	"skiff/server/controllers/apiserviceregistration"
 	"skiff/server/controllers/clusterauthenticationtrust"
@@ -42,6 +43,7 @@ import (
 	"skiff/server/controllers/kubedns"
 	"skiff/server/controllers/kubernetesservice"
 	"skiff/server/controllers/leaderelection"
+	"skiff/server/controllers/loadbalancer"
 	"skiff/server/controllers/localvolume"
 	"skiff/server/controllers/namespace"
 	"skiff/server/controllers/nodeipam"
@@ -101,6 +103,8 @@ type Deps struct {
 	ServiceCIDRs []netip.Prefix
 	// ReservedPorts contains host ports that services cannot use.
 	ReservedPorts []corev1.ContainerPort
+	// LoadBalancer configures the addresses of services of that type.
+	LoadBalancer loadbalancer.Config
 	// ClusterDNS contains the addresses of the service kube-dns, at most one per IP family. It is
 	// empty if Skiff does not manage the cluster's DNS.
 	ClusterDNS []netip.Addr
@@ -209,6 +213,9 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		endpoints.New(d.Client, d.Informers, ev("endpoint-controller"), d.IsServer),
 		serviceaddresswarning.New(d.Informers, ev("service-controller"), serviceaddresswarning.Config{
 			ServiceCIDRs: d.ServiceCIDRs, ClusterCIDRs: d.NodeIPAM.ClusterCIDRs, ReservedPorts: d.ReservedPorts,
+		}),
+		loadbalancer.New(d.Client, d.Informers, ev("service-controller"), d.Clock, d.LoadBalancer, service.Ranges{
+			ServiceCIDRs: d.ServiceCIDRs, PodCIDRs: d.NodeIPAM.ClusterCIDRs, Ports: d.ReservedPorts,
 		}),
 
 		storageversionmigrator.New(d.Client, d.Metadata),

@@ -49,7 +49,9 @@ func TestServices(t *testing.T) {
 	}))
 	c.untouched("external IPs")
 	server.Kubectl("delete", "service", "external")
-	balancer := c.thief("balancer", func(s *corev1.Service) { s.Spec.Type = corev1.ServiceTypeLoadBalancer })
+	balancer := c.thief("balancer", func(s *corev1.Service) {
+		s.Spec.Type, s.Spec.LoadBalancerClass = corev1.ServiceTypeLoadBalancer, new("example.com/mallory")
+	})
 	c.apply(balancer)
 	for _, ip := range []string{server.Addr.String(), agent.Addr.String(), dnsAddress, apiAddress, c.victimIP, c.victimPod, "127.0.0.1", "0.0.0.0"} {
 		balancer.Status.LoadBalancer.Ingress = append(balancer.Status.LoadBalancer.Ingress, corev1.LoadBalancerIngress{IP: ip})
@@ -65,6 +67,9 @@ func TestServices(t *testing.T) {
 	}
 	c.restartPoisoned()
 	server.Kubectl("delete", "service", "balancer")
+	c.apply(c.thief("built-in", func(s *corev1.Service) { s.Spec.Type = corev1.ServiceTypeLoadBalancer }))
+	c.untouched("the built-in load balancer")
+	server.Kubectl("delete", "service", "built-in")
 	c.hostPorts()
 	c.deniedByDefault()
 }

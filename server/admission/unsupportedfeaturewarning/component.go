@@ -21,7 +21,7 @@ import (
 
 func serviceWarnings(_ context.Context, p *Plugin, obj runtime.Object) []string {
 	svc, ok := obj.(*corev1.Service)
-	if !ok || svc.Spec.Type != corev1.ServiceTypeLoadBalancer || p.hasLoadBalancers() {
+	if !ok || svc.Spec.Type != corev1.ServiceTypeLoadBalancer || p.isBuiltIn(svc) || p.hasLoadBalancers() {
 		return nil
 	}
 	what := "spec.type: no load balancer controller is installed"
@@ -34,13 +34,17 @@ func serviceWarnings(_ context.Context, p *Plugin, obj runtime.Object) []string 
 	return []string{what + ": the service gets no external address, but is available at its node ports"}
 }
 
-// hasLoadBalancers reports whether a controller gives external addresses to services.
+func (p *Plugin) isBuiltIn(svc *corev1.Service) bool {
+	return p.ServiceLB && svc.Spec.LoadBalancerClass == nil
+}
+
+// hasLoadBalancers reports whether an installed controller gives external addresses to services.
 func (p *Plugin) hasLoadBalancers() bool {
 	if p.mayWriteStatus("", "services") {
 		return true
 	}
 	services, err := p.Services.List(labels.Everything())
-	return err != nil || slices.ContainsFunc(services, func(s *corev1.Service) bool { return len(s.Status.LoadBalancer.Ingress) > 0 })
+	return err != nil || slices.ContainsFunc(services, func(s *corev1.Service) bool { return !p.isBuiltIn(s) && len(s.Status.LoadBalancer.Ingress) > 0 })
 }
 
 func ingressWarnings(ctx context.Context, p *Plugin, obj runtime.Object) []string {

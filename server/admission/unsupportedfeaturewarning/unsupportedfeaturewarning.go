@@ -23,8 +23,10 @@ import (
 // Deps are the objects that show which components are installed.
 type Deps struct {
 	ClusterRoles rbaclisters.ClusterRoleLister
-	Nodes        corelisters.NodeLister
-	Services     corelisters.ServiceLister
+	// ServiceLB is set if Skiff itself handles the load balancers that have no class.
+	ServiceLB bool
+	Nodes     corelisters.NodeLister
+	Services  corelisters.ServiceLister
 	// IngressClasses are not cached, because ingresses are rarely created.
 	IngressClasses func(context.Context) ([]networkingv1.IngressClass, error)
 }

@@ -90,6 +90,20 @@ func request(signer string) *certificatesv1.CertificateSigningRequest {
 	return &certificatesv1.CertificateSigningRequest{Spec: certificatesv1.CertificateSigningRequestSpec{SignerName: signer}}
 }
 
+// TestServiceLB checks that Skiff's own load balancer only counts for services without a class.
+func TestServiceLB(t *testing.T) {
+	served := balanced(nil, 0)
+	served.Name, served.Status.LoadBalancer.Ingress = "other", []corev1.LoadBalancerIngress{{IP: "192.0.2.1"}}
+	p := installed(t, served)
+	p.ServiceLB = true
+	if got := write(t, p, "services", balanced(nil, 0), nil); len(got) != 0 {
+		t.Errorf("without a class: got the warnings %q", got)
+	}
+	if got := write(t, p, "services", balanced(ptr.To("example.com/lb"), 0), nil); len(got) != 1 {
+		t.Errorf("with a class: got the warnings %q, want one", got)
+	}
+}
+
 // TestComponents tests the features that an installed component can provide.
 func TestComponents(t *testing.T) {
 	withAddress := balanced(nil, 0)

@@ -1,0 +1,196 @@
+package lb
+
+import (
+	"errors"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+// handover is how long a node that stops waits for others to claim its addresses.
+const handover = maxSkew
+
+// announcer makes packets to pool addresses arrive at this node. Only owned is safe for concurrent use.
+type announcer struct {
+	self nodeID
+	// changed receives a value when the box's interfaces change, and taken is called after a takeover.
+	changed chan<- struct{}
+	taken   func(netip.Addr)
+
+	// resumed means that what an earlier process has left was taken over.
+	resumed bool
+	// guarded are the addresses in the guard, sorted.
+	guarded []netip.Addr
+	// subscription exists while there are addresses.
+	subscription *socket
+	notifying    sync.WaitGroup
+	// warned are the addresses for which the log says why they are not announced.
+	warned map[netip.Addr]bool
+
+	mu    sync.Mutex
+	links map[iface]*link
+}
+
+// sync announces the addresses for which wanted is true if the election says so, and guards them all.
+func (an *announcer) sync(wanted map[netip.Addr]bool, v view) error {
+	parked, err := an.resume()
+	if err != nil {
+		return err
+	}
+	if err := an.follow(len(wanted) > 0); err != nil {
+		return err
+	}
+	addresses, onLinks, err := an.locate(wanted)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	if !slices.Equal(addresses, an.guarded) {
+		if errs = append(errs, setGuard(an.guarded, addresses)); errs[0] == nil {
+			an.guarded = addresses
+		}
+	}
+	for i, l := range an.links {
+		if onLinks[i] == nil {
+			l.resign()
+			an.close(l)
+		}
+	}
+	for i, list := range onLinks {
+		candidacies := map[netip.Addr]candidacy{}
+		for _, a := range list {
+			candidacies[a] = candidacy{eligible: wanted[a], resumed: slices.Contains(parked, a)}
+		}
+		l, err := an.open(i)
+		if err == nil {
+			err = l.set(candidacies, v)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// resume takes over from an earlier process, and returns the addresses that it has parked.
+func (an *announcer) resume() (parked []netip.Addr, err error) {
+	if an.resumed {
+		return nil, nil
+	}
+	if an.guarded, err = readGuard(); err == nil {
+		parked, err = unpark(an.guarded)
+	}
+	an.resumed = err == nil
+	return parked, err
+}
+
+// checkGuard makes the next sync restore the guard if another program has removed it, and reports whether
+// that is necessary.
+func (an *announcer) checkGuard() (removed bool) {
+	have, err := readGuard()
+	if removed = err == nil && !slices.Equal(have, an.guarded); removed {
+		an.guarded = have
+	}
+	return removed
+}
+
+// follow starts or stops following the box's interfaces.
+func (an *announcer) follow(on bool) (err error) {
+	switch s := an.subscription; {
+	case on && s == nil:
+		if s, err = subscribe(); err == nil {
+			an.subscription = s
+			an.notifying.Go(func() { notify(s, an.changed) })
+		}
+	case !on && s != nil:
+		an.subscription, err = nil, s.Close()
+		an.notifying.Wait()
+	}
+	return err
+}
+
+// locate returns the sorted addresses without those of the box itself, and the interfaces to announce
+// them on.
+func (an *announcer) locate(wanted map[netip.Addr]bool) (addresses []netip.Addr, onLinks map[iface][]netip.Addr, err error) {
+	if len(wanted) == 0 {
+		return nil, nil, nil
+	}
+	n, err := readNetworks()
+	if err != nil {
+		return nil, nil, err
+	}
+	warned := map[netip.Addr]bool{}
+	warn := func(a netip.Addr, message string) {
+		if warned[a] = true; !an.warned[a] {
+			slog.Warn(message, "address", a)
+		}
+	}
+	for _, a := range slices.SortedFunc(maps.Keys(wanted), netip.Addr.Compare) {
+		if n.own[a] { // the guard would cut the box off
+			warn(a, "the address of a load balancer belongs to this box; remove it from its pool")
+		} else {
+			addresses = append(addresses, a)
+		}
+	}
+	onLinks, elsewhere, err := n.byInterface(addresses)
+	for _, a := range elsewhere {
+		warn(a, "not announcing the address of a load balancer, because it is in no network of this box")
+	}
+	an.warned = warned
+	return addresses, onLinks, err
+}
+
+func (an *announcer) open(i iface) (*link, error) {
+	if l := an.links[i]; l != nil {
+		return l, nil
+	}
+	l, err := openLink(i, an.self, an.taken)
+	if err != nil {
+		return nil, err
+	}
+	an.mu.Lock()
+	defer an.mu.Unlock()
+	an.links[i] = l
+	return l, nil
+}
+
+func (an *announcer) close(l *link) {
+	l.close()
+	an.mu.Lock()
+	defer an.mu.Unlock()
+	delete(an.links, l.iface)
+}
+
+// owned returns the addresses that this node answers for.
+func (an *announcer) owned() (addresses []netip.Addr) {
+	an.mu.Lock()
+	defer an.mu.Unlock()
+	for _, l := range an.links {
+		addresses = append(addresses, l.owned()...)
+	}
+	return addresses
+}
+
+// stop hands this node's addresses over to the others, and parks those that nobody takes. The guard stays,
+// like the rules of services.
+func (an *announcer) stop() error {
+	errs, begin, released := []error{an.follow(false)}, time.Now(), map[*link][]netip.Addr{}
+	for _, l := range an.links {
+		if addresses := l.resign(); len(addresses) > 0 {
+			released[l] = addresses
+		}
+	}
+	if len(released) > 0 {
+		time.Sleep(handover)
+	}
+	for _, l := range an.links {
+		for _, a := range released[l] {
+			if !l.claimedSince(a, begin) && slices.Contains(an.guarded, a) {
+				errs = append(errs, park(l.index, a))
+			}
+		}
+		an.close(l)
+	}
+	return errors.Join(errs...)
+}

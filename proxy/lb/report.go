@@ -1,0 +1,117 @@
+package lb
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+
+	"skiff/internal/metric"
+	"skiff/proxy/service"
+)
+
+const (
+	// reportTimeout limits a request to the API server.
+	reportTimeout = 10 * time.Second
+	// reportBurst is the number of takeovers that are reported at once. Beyond that it is one per second,
+	// because any host on the link can cause them.
+	reportBurst = 64
+)
+
+// reporter writes to the API in the background, because the server may be unreachable.
+type reporter struct {
+	client     kubernetes.Interface
+	node       string
+	limit      *rate.Limiter
+	annotating atomic.Bool
+	running    sync.WaitGroup
+}
+
+func (r *reporter) start(ctx context.Context, write func(context.Context) error) {
+	if r.client == nil {
+		return
+	}
+	r.running.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+		defer cancel()
+		if err := write(ctx); err != nil {
+			slog.Debug("cannot report on load balancers", "err", err)
+		}
+	})
+}
+
+// annotate sets the Node's service.AnnotationPortsInUse, unless an earlier attempt is still running.
+func (r *reporter) annotate(ctx context.Context, ports string) {
+	if r.annotating.Swap(true) {
+		return
+	}
+	r.start(ctx, func(ctx context.Context) error {
+		defer r.annotating.Store(false)
+		var value any // null removes it
+		if ports != "" {
+			value = ports
+		}
+		patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": map[string]any{service.AnnotationPortsInUse: value}}})
+		if err == nil {
+			_, err = r.client.CoreV1().Nodes().Patch(ctx, r.node, types.MergePatchType, patch, metav1.PatchOptions{})
+		}
+		return err
+	})
+}
+
+// takeover logs that this node announces an address, and records an event for each of its services.
+func (r *reporter) takeover(ctx context.Context, a netip.Addr, services []*corev1.Service) {
+	if !r.limit.Allow() {
+		return
+	}
+	slog.Info("announcing the address of a load balancer", "address", a)
+	now := metav1.Now()
+	r.start(ctx, func(ctx context.Context) error {
+		for _, svc := range services {
+			_, err := r.client.CoreV1().Events(svc.Namespace).Create(ctx, &corev1.Event{
+				ObjectMeta:     metav1.ObjectMeta{Name: fmt.Sprintf("%s.%x", svc.Name, now.UnixNano())},
+				InvolvedObject: corev1.ObjectReference{APIVersion: "v1", Kind: "Service", Namespace: svc.Namespace, Name: svc.Name, UID: svc.UID},
+				Type:           corev1.EventTypeNormal, Reason: "AddressAnnounced", Message: fmt.Sprintf("node %s announces %s", r.node, a),
+				Source: corev1.EventSource{Component: "service-lb", Host: r.node}, FirstTimestamp: now, LastTimestamp: now, Count: 1,
+			}, metav1.CreateOptions{})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+var (
+	announcedDesc = prometheus.NewDesc("skiff_load_balancer_announced", "1 for each address of a load balancer that this node announces.", []string{"address"}, nil)
+	takeoversDesc = prometheus.NewDesc("skiff_load_balancer_takeovers_total", "Times that this node has begun to announce the address of a load balancer.", nil, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (b *Balancer) Describe(ch chan<- *prometheus.Desc) {
+	ch <- announcedDesc
+	ch <- takeoversDesc
+}
+
+// Collect implements prometheus.Collector.
+func (b *Balancer) Collect(ch chan<- prometheus.Metric) {
+	seen := map[netip.Addr]bool{} // an address may be moving between two links
+	for _, a := range b.announcer.owned() {
+		if !seen[a] {
+			ch <- metric.Gauge(announcedDesc, 1, a.String())
+		}
+		seen[a] = true
+	}
+	ch <- metric.Counter(takeoversDesc, b.takeovers.Load())
+}

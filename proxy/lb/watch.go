@@ -1,0 +1,80 @@
+package lb
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/client-go/tools/cache"
+
+	"skiff/internal/informers"
+	"skiff/internal/nodeutil"
+	"skiff/proxy/service"
+)
+
+// bySource is the index of services by service.Source.
+const bySource = "lb-source"
+
+func indexBySource(o any) ([]string, error) {
+	if svc := o.(*corev1.Service); isBalanced(svc) {
+		return []string{string(service.SourceOf(svc))}, nil
+	}
+	return nil, nil
+}
+
+func isBalanced(svc *corev1.Service) bool {
+	return svc != nil && svc.Spec.Type == corev1.ServiceTypeLoadBalancer && service.SourceOf(svc) != ""
+}
+
+// list returns the services whose addresses come from a source.
+func (b *Balancer) list(source service.Source) (list []*corev1.Service) {
+	objects, _ := b.services.GetIndexer().ByIndex(bySource, string(source)) // the index exists
+	for _, o := range objects {
+		list = append(list, o.(*corev1.Service))
+	}
+	return list
+}
+
+// watch signals the changes that matter, for as long as the informer runs. old is nil for a new object,
+// and now for a deleted one.
+func watch[T any](informer cache.SharedIndexInformer, changed chan<- struct{}, matters func(old, now *T) bool) error {
+	handle := func(old, now *T) {
+		if matters(old, now) {
+			signal(changed)
+		}
+	}
+	_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
+		AddFunc:    func(o any) { handle(nil, o.(*T)) },
+		UpdateFunc: func(old, o any) { handle(old.(*T), o.(*T)) },
+		DeleteFunc: func(o any) {
+			if old, ok := informers.Deleted[*T](o); ok {
+				handle(old, nil)
+			}
+		},
+	})
+	if err != nil {
+		return fmt.Errorf("watch objects of type %T: %w", new(T), err)
+	}
+	return nil
+}
+
+func serviceMatters(old, now *corev1.Service) bool { return isBalanced(old) || isBalanced(now) }
+
+func (b *Balancer) nodeMatters(old, now *corev1.Node) bool {
+	return old == nil || now == nil || now.Name == b.cfg.NodeName || nodeutil.IsReady(old) != nodeutil.IsReady(now)
+}
+
+func (b *Balancer) sliceMatters(old, now *discoveryv1.EndpointSlice) bool {
+	return slices.ContainsFunc([]*discoveryv1.EndpointSlice{old, now}, func(slice *discoveryv1.EndpointSlice) bool {
+		if slice == nil {
+			return false
+		}
+		o, found, _ := b.services.GetIndexer().GetByKey(slice.Namespace + "/" + slice.Labels[discoveryv1.LabelServiceName]) // never fails
+		return found && service.SourceOf(o.(*corev1.Service)) == service.PoolAddresses && isLocal(o.(*corev1.Service))
+	})
+}
+
+func isLocal(svc *corev1.Service) bool {
+	return svc.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal
+}
