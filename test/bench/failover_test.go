@@ -39,8 +39,8 @@ spec:
 
 var failoverFlags = append(host.DualStack.Flags(), "--load-balancer-pool", "192.0.2.240,2001:db8::f0")
 
-// pair is a server and an agent that take turns at owning an address, and a client.
-type pair struct {
+// owners are a server and an agent that take turns at owning an address, and a client.
+type owners struct {
 	server, agent, client *host.Host
 	// hostOf has the hosts by the names of their pods.
 	hostOf map[string]*host.Host
@@ -50,24 +50,24 @@ type pair struct {
 // a client gets an answer through the other node, and the longest time without any answer. In every second
 // round, the node that fails is the only server.
 func BenchmarkAddressFailover(b *testing.B) {
-	p := newPair(b)
+	o := newOwners(b)
 	for _, family := range []struct{ name, address string }{{"IPv4", "192.0.2.240:80"}, {"IPv6", "[2001:db8::f0]:80"}} {
 		for _, fault := range []struct {
 			name         string
 			begin, clear func(*host.Host)
 		}{
 			{"cable", (*host.Host).Unplug, (*host.Host).Plug},
-			{"power", (*host.Host).PowerCut, p.start},
-			{"kill", (*host.Host).Kill, p.start},
-			{"stop", (*host.Host).Stop, p.start},
+			{"power", (*host.Host).PowerCut, o.start},
+			{"kill", (*host.Host).Kill, o.start},
+			{"stop", (*host.Host).Stop, o.start},
 		} {
 			b.Run(fault.name+"/"+family.name, func(b *testing.B) {
 				var moves, gaps sample
 				for b.Loop() {
-					owner, moved, gap := p.measure(b, family.address, fault.begin)
+					owner, moved, gap := o.measure(b, family.address, fault.begin)
 					moves, gaps = append(moves, moved), append(gaps, gap)
 					fault.clear(owner)
-					p.settle(b)
+					o.settle(b)
 				}
 				b.ReportMetric(milliseconds(moves.percentile(50)), "p50-ms")
 				b.ReportMetric(milliseconds(moves.percentile(100)), "max-ms")
@@ -76,31 +76,31 @@ func BenchmarkAddressFailover(b *testing.B) {
 			})
 		}
 	}
-	b.Run("busy", p.busy)
+	b.Run("busy", o.busy)
 }
 
-func newPair(b *testing.B) *pair {
+func newOwners(b *testing.B) *owners {
 	if err := host.Usable(); err != nil {
 		b.Skip(err)
 	}
 	lan := host.NewNetworkOf(b, host.DualStack)
 	newHost := func(name string) *host.Host { return host.New(b, host.Config{Network: lan, NodeName: name}) }
-	p := &pair{server: newHost("server"), agent: newHost("agent"), client: newHost("client"), hostOf: map[string]*host.Host{}}
-	p.start(p.server)
-	p.agent.StartAgent(p.server)
-	p.server.ImportBox()
-	p.agent.ImportBox()
-	apply := p.server.Command(b.Context(), "kubectl", "apply", "-f", "-")
+	o := &owners{server: newHost("server"), agent: newHost("agent"), client: newHost("client"), hostOf: map[string]*host.Host{}}
+	o.start(o.server)
+	o.agent.StartAgent(o.server)
+	o.server.ImportBox()
+	o.agent.ImportBox()
+	apply := o.server.Command(b.Context(), "kubectl", "apply", "-f", "-")
 	apply.Stdin = strings.NewReader(failoverObjects)
-	if r := p.server.Finish(apply); r.Code != 0 {
+	if r := o.server.Finish(apply); r.Code != 0 {
 		b.Fatal(r.Stderr)
 	}
-	p.settle(b)
-	return p
+	o.settle(b)
+	return o
 }
 
-func (p *pair) start(h *host.Host) {
-	if h == p.server {
+func (o *owners) start(h *host.Host) {
+	if h == o.server {
 		h.Start(failoverFlags...)
 	} else {
 		h.ResumeAgent()
@@ -108,10 +108,10 @@ func (p *pair) start(h *host.Host) {
 }
 
 // settle waits until both nodes serve, and have listened for long enough to take over.
-func (p *pair) settle(b *testing.B) {
-	for _, h := range []*host.Host{p.server, p.agent} {
+func (o *owners) settle(b *testing.B) {
+	for _, h := range []*host.Host{o.server, o.agent} {
 		for _, a := range h.Addrs() {
-			p.ask(b, netip.AddrPortFrom(a, 30080).String(), func(pod string) bool { p.hostOf[pod] = h; return true })
+			o.ask(b, netip.AddrPortFrom(a, 30080).String(), func(pod string) bool { o.hostOf[pod] = h; return true })
 		}
 	}
 	time.Sleep(1500 * time.Millisecond)
@@ -119,9 +119,9 @@ func (p *pair) settle(b *testing.B) {
 
 // ask sends a question every 2 ms, and passes the names of the pods that answer to done, until that
 // returns true. Each question comes from another port, like a new connection.
-func (p *pair) ask(b *testing.B, address string, done func(pod string) bool) {
+func (o *owners) ask(b *testing.B, address string, done func(pod string) bool) {
 	buffer := make([]byte, 200)
-	err := p.client.Inside(func() error {
+	err := o.client.Inside(func() error {
 		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 			conn, err := net.Dial("udp", address)
 			if err != nil {
@@ -145,18 +145,18 @@ func (p *pair) ask(b *testing.B, address string, done func(pod string) bool) {
 }
 
 // measure makes the owner of an address fail.
-func (p *pair) measure(b *testing.B, address string, fail func(*host.Host)) (owner *host.Host, moved, gap time.Duration) {
-	p.ask(b, address, func(pod string) bool { owner = p.hostOf[pod]; return true })
+func (o *owners) measure(b *testing.B, address string, fail func(*host.Host)) (owner *host.Host, moved, gap time.Duration) {
+	o.ask(b, address, func(pod string) bool { owner = o.hostOf[pod]; return true })
 	if b.Failed() {
 		b.FailNow()
 	}
 	begin, done := time.Now(), make(chan struct{})
 	go func() {
 		defer close(done)
-		p.ask(b, address, func(pod string) bool {
+		o.ask(b, address, func(pod string) bool {
 			now := time.Since(begin)
 			moved, gap = now, max(gap, now-moved)
-			return p.hostOf[pod] != owner
+			return o.hostOf[pod] != owner
 		})
 	}()
 	fail(owner)
@@ -165,7 +165,7 @@ func (p *pair) measure(b *testing.B, address string, fail func(*host.Host)) (own
 }
 
 // busy counts how often an address moves while eight processes for each CPU spin, for two seconds a round.
-func (p *pair) busy(b *testing.B) {
+func (o *owners) busy(b *testing.B) {
 	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
 	for range 8 * runtime.NumCPU() {
 		spin := exec.CommandContext(ctx, "sh", "-c", "while :; do :; done")
@@ -179,7 +179,7 @@ func (p *pair) busy(b *testing.B) {
 	moves, last := -1, ""
 	for b.Loop() {
 		end := time.Now().Add(2 * time.Second)
-		p.ask(b, "192.0.2.240:80", func(pod string) bool {
+		o.ask(b, "192.0.2.240:80", func(pod string) bool {
 			if pod != last {
 				moves, last = moves+1, pod
 			}
