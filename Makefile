@@ -129,9 +129,9 @@ oracle: ## compare validation, patches, apply, custom resources, admission and s
 	@scripts/oracle $(TEST)
 
 .PHONY: conformance
-conformance: build ## run upstream's conformance specs on a cluster of two nodes, or its other specs with OTHERS=yes; FOCUS and SKIP select specs, PARALLEL=4; needs root
+conformance: build ## run upstream's conformance specs on a cluster of two nodes, or its other specs with OTHERS=yes; FOCUS and SKIP select specs, PARALLEL=4, FAMILIES=46 for dual-stack; needs root
 	@scripts/conformance $(if $(OTHERS),--csi)
-	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -run TestSuite -timeout 6h . -focus '$(FOCUS)' -skip-specs '$(SKIP)' $(if $(OTHERS),-others) -parallel-specs $(or $(PARALLEL),4)
+	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -run TestSuite -timeout 6h . -focus '$(FOCUS)' -skip-specs '$(SKIP)' $(if $(OTHERS),-others) -parallel-specs $(or $(PARALLEL),4) -families $(or $(FAMILIES),4)
 
 .PHONY: conformance-diff
 conformance-diff: ## compare the last conformance run with docs/conformance.md

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,6 +17,7 @@ import (
 	"skiff/agent/node"
 	"skiff/agent/offline"
 	"skiff/internal/clusterinfo"
+	"skiff/internal/datadir"
 	"skiff/internal/hostnet"
 	"skiff/internal/informers"
 	"skiff/internal/memory"
@@ -31,14 +33,21 @@ type Agent struct {
 	// runtime blocks until the container runtime has started.
 	runtime  func() (*node.Runtime, error)
 	identity *join.NodeIdentity
-	// info is the cluster information that the node started with.
+	// info is the cluster information that the node was created with.
 	info clusterinfo.Info
 	// store caches API objects for when no server can be reached.
 	store     *offline.Store
 	informers informers.Factory
 	addresses *node.Addresses
 	node      *node.Node
+	// restart stops the node, so that it is created again with the current cluster information.
+	restart context.CancelCauseFunc
+	// readyNode is the node that became ready last, nil before the first one.
+	readyNode atomic.Pointer[node.Node]
 }
+
+// errNewNetworks is the cause with which a node is stopped to be created again.
+var errNewNetworks = errors.New("the cluster's networks have changed")
 
 // New returns an agent; Run starts it.
 func New(cfg Config, observer Observer) *Agent { return &Agent{cfg: cfg, observer: observer} }
@@ -77,6 +86,21 @@ func (a *Agent) Run(ctx context.Context) error {
 		return ignoreCanceled(ctx, err)
 	}
 	defer a.identity.Close()
+	a.identity.OnInfo(a.clusterChanged)
+	for {
+		nodeCtx, cancel := context.WithCancelCause(ctx)
+		a.restart = cancel
+		err := a.runNode(nodeCtx, dir)
+		cancel(nil)
+		if err != nil || ctx.Err() != nil || !errors.Is(context.Cause(nodeCtx), errNewNetworks) {
+			return err
+		}
+		a.info = a.identity.Info()
+	}
+}
+
+// runNode creates the node for the cluster's current networks, and runs it until ctx is done.
+func (a *Agent) runNode(ctx context.Context, dir *datadir.Dir) (err error) {
 	if err := node.CheckHost(a.info.Overlay, a.info.ClusterCIDRs, a.info.ServiceCIDRs); err != nil {
 		return err
 	}
@@ -150,11 +174,7 @@ func (a *Agent) wire() (err error) {
 		ClientCAs:   a.identity.ClientCAs,
 		Reconnect:   a.identity.Reconnect,
 	}, a.informers)
-	if err != nil {
-		return err
-	}
-	a.identity.OnInfo(a.clusterChanged)
-	return nil
+	return err
 }
 
 // work runs the components until ctx is done.
@@ -167,7 +187,9 @@ func (a *Agent) work(ctx context.Context) error {
 	group.Go(func() error { return a.node.Run(ctx, a.runtime, a.ready) })
 	group.Go(func() error {
 		<-ctx.Done()
-		a.observer.Stopping()
+		if !errors.Is(context.Cause(ctx), errNewNetworks) {
+			a.observer.Stopping()
+		}
 		return nil
 	})
 	err := group.Wait()
@@ -177,9 +199,12 @@ func (a *Agent) work(ctx context.Context) error {
 
 // ready reports that the node is ready, and releases the memory that only the start needed.
 func (a *Agent) ready() {
-	a.observer.Ready(Summary{
-		Node: a.cfg.NodeName, Server: "https://" + a.identity.Servers()[0], ServerDown: a.store.ServerDown(), Healthy: a.node.Healthy,
-	})
+	if a.readyNode.Swap(a.node) == nil {
+		a.observer.Ready(Summary{
+			Node: a.cfg.NodeName, Server: "https://" + a.identity.Servers()[0], ServerDown: a.store.ServerDown(),
+			Healthy: func() error { return a.readyNode.Load().Healthy() },
+		})
+	}
 	memory.ReleaseAfterStart()
 }
 
@@ -188,16 +213,30 @@ func (a *Agent) addressChanged(ips []netip.Addr) error {
 	return a.node.SetNodeIPs(ips)
 }
 
-// clusterChanged applies changes that need no restart, and logs a warning about the others.
+// clusterChanged applies new cluster information. For other networks or another domain, it restarts the
+// node within this process; containers keep running.
 func (a *Agent) clusterChanged(now clusterinfo.Info) {
 	was := a.info
 	was.Servers, was.NodeMonitorGracePeriod, was.Overlay = now.Servers, now.NodeMonitorGracePeriod, now.Overlay
 	was.ClientCA, was.ServerCA, was.KubeletCA, was.Authorities = now.ClientCA, now.ServerCA, now.KubeletCA, now.Authorities
+	was.AddedServiceCIDRs = now.AddedServiceCIDRs
+	a.node.SetAddedServiceCIDRs(now.AddedServiceCIDRs)
 	a.node.SetLeaseDuration(now.NodeMonitorGracePeriod)
 	if err := a.node.SetOverlay(now.Overlay); err != nil {
 		slog.Error("cannot switch the overlay, keeping the current one; upgrade this agent to the server's version", "err", err)
 	}
-	if !was.Equal(now) {
-		slog.Warn("the cluster's networks or domain have changed, restart this agent to follow them")
+	if was.Equal(now) {
+		return
 	}
+	// While servers are restarted one by one, the leader may be one without the new family.
+	if !clusterinfo.Extends(now.ClusterCIDRs, was.ClusterCIDRs) || !clusterinfo.Extends(now.ServiceCIDRs, was.ServiceCIDRs) {
+		slog.Warn("the leading server lacks ranges that this node uses, keeping them; give all servers the same --cluster-cidr and --service-cidr")
+		return
+	}
+	if err := node.CheckHost(now.Overlay, now.ClusterCIDRs, now.ServiceCIDRs); err != nil {
+		slog.Error("this box cannot use the cluster's new networks; correct that, and restart this agent", "err", err)
+		return
+	}
+	slog.Info("the cluster's networks or domain have changed, restarting the node", "cluster-cidr", now.ClusterCIDRs, "service-cidr", now.ServiceCIDRs)
+	a.restart(errNewNetworks)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -30,11 +31,14 @@ type proxier struct {
 
 	services, slices, nodes cache.SharedIndexInformer
 
+	// onAddedRanges, if not nil, is called by run with the added service ranges and those of them that
+	// only have services.
+	onAddedRanges func(added, exclusive []netip.Prefix)
+
+	mu sync.Mutex
 	// ranges are the ranges and ports reserved by the cluster's configuration.
 	ranges service.Ranges
-
-	mu   sync.Mutex
-	node service.Node
+	node   service.Node
 	// reservedStale means that node.Reserved must be computed again, because addresses of nodes or
 	// API servers have changed.
 	reservedStale bool

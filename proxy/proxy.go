@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +40,8 @@ type Config struct {
 	ServiceCIDRs  []netip.Prefix
 	ClusterDNS    []netip.Addr
 	ClusterDomain string
+	// AddedServiceCIDRs are further service ranges. SetAddedServiceCIDRs changes them.
+	AddedServiceCIDRs []netip.Prefix
 	// ReservedPorts are the host ports that nodes and API servers listen on. Services cannot use
 	// them.
 	ReservedPorts []corev1.ContainerPort
@@ -73,6 +76,8 @@ type Proxy struct {
 
 	mu      sync.Mutex
 	nodeIPs []netip.Addr
+	// added are the added service ranges, and exclusive those of them that are routed to loopback.
+	added, exclusive []netip.Prefix
 	// running means that addresses and routes are updated when nodeIPs change.
 	running bool
 }
@@ -103,6 +108,8 @@ func New(cfg Config, factory informers.Factory) (*Proxy, error) {
 	if p.proxier, err = newProxier(node, ranges, factory, p.kernel, newMetrics(p.kernel.families())); err != nil {
 		return nil, err
 	}
+	p.proxier.onAddedRanges = p.claimRanges
+	p.SetAddedServiceCIDRs(cfg.AddedServiceCIDRs)
 	p.healthz = healthcheck.NewProxy(p.proxier.health, p.kernel.families())
 	p.balancer, err = lb.New(lb.Config{NodeName: cfg.NodeName, Client: cfg.Client, Slices: p.proxier.slicesOf, SetHost: p.proxier.setHost}, factory)
 	return p, err
@@ -196,7 +203,10 @@ func (p *Proxy) ensureLocal(change func()) error {
 	if !p.running {
 		return nil
 	}
-	return loopback.Ensure(loopback.Config{Addresses: p.localDNS(), ServiceCIDRs: p.cfg.ServiceCIDRs, Sources: p.nodeIPs})
+	if err := hostnet.PreferMainTable(slices.Concat(p.cfg.PodCIDRs, p.cfg.ServiceCIDRs, p.exclusive)); err != nil {
+		slog.Warn("a VPN may take the packets to pods and services", "err", err)
+	}
+	return loopback.Ensure(loopback.Config{Addresses: p.localDNS(), ServiceCIDRs: p.cfg.ServiceCIDRs, Added: p.exclusive, Sources: p.nodeIPs})
 }
 
 // Collectors returns the metrics of the enabled components.
@@ -219,7 +229,7 @@ func AcceptDirectConnections() error { return nft.AcceptDirectConnections() }
 
 // Remove removes everything that a Proxy has created on this box: rules, addresses and routes.
 func Remove(clusterDNS []netip.Addr) error {
-	return errors.Join(lb.Remove(), nft.Delete(), firewall.Remove(), loopback.Remove(clusterDNS), hostnet.RemoveServerRoutes())
+	return errors.Join(lb.Remove(), nft.Delete(), firewall.Remove(), loopback.Remove(clusterDNS), hostnet.RemoveServerRoutes(), hostnet.PreferMainTable(nil))
 }
 
 const (

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -26,12 +27,22 @@ func (p *proxier) addressesChanged() {
 	}
 }
 
+// setAddedRanges changes the added service ranges, and the box's networks that overlap them.
+func (p *proxier) setAddedRanges(added, networks []netip.Prefix) {
+	p.mu.Lock()
+	same := slices.Equal(p.ranges.Added, added) && slices.Equal(p.ranges.Networks, networks)
+	p.ranges.Added, p.ranges.Networks = added, networks
+	p.mu.Unlock()
+	if !same {
+		p.addressesChanged()
+	}
+}
+
 // updateReserved updates the reserved frontends after addresses of nodes or API servers have
-// changed. It marks services with external addresses as dirty, because they may gain or lose
-// frontends.
+// changed, or the added ranges. It marks the services as dirty that may gain or lose frontends.
 func (p *proxier) updateReserved() {
 	p.mu.Lock()
-	moved := p.reservedStale
+	moved, ranges := p.reservedStale, p.ranges
 	p.reservedStale = false
 	p.mu.Unlock()
 	if !moved {
@@ -41,15 +52,20 @@ func (p *proxier) updateReserved() {
 	for _, o := range p.nodes.GetIndexer().List() {
 		nodes = append(nodes, o.(*corev1.Node))
 	}
-	reserved := service.Reserve(p.ranges, nodes, p.slicesOf(apiServers))
-	if reserved.Equal(p.currentNode().Reserved) {
+	reserved := service.Reserve(ranges, nodes, p.slicesOf(apiServers))
+	before := p.currentNode().Reserved
+	if reserved.Equal(before) {
 		return
+	}
+	newRanges := !reserved.SameRanges(before)
+	if newRanges && p.onAddedRanges != nil {
+		p.onAddedRanges(ranges.Added, reserved.Exclusive())
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.node.Reserved = reserved
 	for _, o := range p.services.GetIndexer().List() {
-		if svc := o.(*corev1.Service); service.External(svc) {
+		if svc := o.(*corev1.Service); newRanges || service.External(svc) {
 			p.dirty[svc.Namespace+"/"+svc.Name] = true
 		}
 	}

@@ -67,9 +67,17 @@ func (c *Config) mergeClusterSettings(m join.ServerJoinResponse, joining bool) e
 		return fmt.Errorf("read the cluster's settings: %w", err)
 	}
 	a := settingsMerge{unset: c.UnsetFlags}
+	// A member may add a family to the ranges that the cluster had when it joined; see checkRanges.
+	a.canDiffer = !joining && clusterinfo.Extends(c.ClusterCIDRs, info.ClusterCIDRs)
 	mergeList(&a, "cluster-cidr", &c.ClusterCIDRs, info.ClusterCIDRs)
+	a.canDiffer = !joining && hasPrefix(c.ServiceCIDRs, info.ServiceCIDRs)
 	mergeList(&a, "service-cidr", &c.ServiceCIDRs, info.ServiceCIDRs)
+	a.canDiffer = !joining && hasPrefix(c.ClusterDNS, info.PodDNS)
 	mergeList(&a, "cluster-dns", &c.ClusterDNS, info.PodDNS)
+	if len(a.errs) == 0 {
+		a.errs = append(a.errs, c.checkSameFamilies())
+	}
+	a.canDiffer = false
 	mergeValue(&a, "cluster-domain", &c.ClusterDomain, info.ClusterDomain)
 	a.canDiffer = !joining
 	mergeValue(&a, "overlay", &c.Overlay, overlay.Mode(info.Overlay))
@@ -109,6 +117,10 @@ func mergeList[T comparable](a *settingsMerge, key string, own *[]T, has []T) {
 	} else if !slices.Equal(*own, has) {
 		a.conflict(key, has)
 	}
+}
+
+func hasPrefix[T comparable](list, prefix []T) bool {
+	return len(list) >= len(prefix) && slices.Equal(list[:len(prefix)], prefix)
 }
 
 // mergeSeconds keeps the user's value if the cluster reports none.

@@ -28,6 +28,7 @@ func (c *Config) clusterInfo() clusterinfo.Info {
 // clusterInfo returns the cluster information that is published to nodes.
 func (cp *controlPlane) clusterInfo() clusterinfo.Info {
 	info := cp.cfg.clusterInfo()
+	info.AddedServiceCIDRs = cp.addedServiceCIDRs()
 	for _, at := range cp.servers() {
 		info.Servers = append(info.Servers, "https://"+at)
 	}

@@ -159,6 +159,9 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 	if err := cp.makeNode(handler); err != nil {
 		return nil, err
 	}
+	if err := cp.followServiceCIDRs(); err != nil {
+		return nil, err
+	}
 	if err := cp.makeKubeconfig(); err != nil {
 		return nil, err
 	}

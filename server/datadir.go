@@ -62,24 +62,28 @@ func (c *Config) checkCluster(m datadir.Marker) error {
 
 // checkRanges rejects ranges that do not include the cluster's existing addresses. Service ranges
 // never change, because pods have the service IPs of the API server and the DNS. The pod range may
-// grow, but must include the old one.
+// grow, but must include the old one. A second family can be added after the first one, and never be
+// removed.
 func (c *Config) checkRanges(m datadir.Marker) error {
 	for _, had := range m.ServiceCIDRs {
 		if !slices.Contains(c.ServiceCIDRs, had) {
-			return rangeError("service-cidr", "services", had)
+			return rangeError("service-cidr", "services", had, m.ServiceCIDRs)
 		}
 	}
 	for _, had := range m.ClusterCIDRs {
 		holds := func(p netip.Prefix) bool { return p.Bits() <= had.Bits() && p.Contains(had.Addr()) }
 		if !slices.ContainsFunc(c.ClusterCIDRs, holds) {
-			return rangeError("cluster-cidr", "pods", had)
+			return rangeError("cluster-cidr", "pods", had, m.ClusterCIDRs)
 		}
+	}
+	if !hasPrefix(c.ServiceCIDRs, m.ServiceCIDRs) {
+		return fmt.Errorf("service-cidr: the primary IP family of a cluster cannot change: keep %s first, here and in cluster-cidr", familiesOf(m.ServiceCIDRs[:1]))
 	}
 	return nil
 }
 
-func rangeError(flag, whose string, had netip.Prefix) error {
-	return fmt.Errorf("%s: the %s of this cluster have addresses in %s: start with --%s %s, or create a new cluster in another directory", flag, whose, had, flag, had)
+func rangeError(flag, whose string, had netip.Prefix, all []netip.Prefix) error {
+	return fmt.Errorf("%s: the %s of this cluster have addresses in %s: start with --%s %s, or create a new cluster in another directory", flag, whose, had, flag, joinPrefixes(all))
 }
 
 // mark records in the data directory which node and cluster it belongs to.

@@ -84,6 +84,7 @@ func TestCheckRanges(t *testing.T) {
 		{"10.42.0.0/16", "10.43.0.0/16", ""},
 		{"10.40.0.0/15 10.42.0.0/15", "10.43.0.0/16 fd00::/112", ""},
 		{"10.42.0.0/17", "10.43.0.0/16", "cluster-cidr: the pods of this cluster have addresses in 10.42.0.0/16"},
+		{"fd42::/48 10.42.0.0/16", "fd43::/112 10.43.0.0/16", "service-cidr: the primary IP family of a cluster cannot change: keep IPv4 first"},
 		{"10.52.0.0/16", "10.43.0.0/16", "cluster-cidr: "},
 		{"10.42.0.0/16", "10.42.0.0/15", "service-cidr: the services of this cluster have addresses in 10.43.0.0/16"},
 	} {

@@ -152,7 +152,7 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 		ReservedPorts:            cfg.reservedPorts(),
 		LoadBalancer:             cfg.loadBalancer(),
 		ClusterDNS:               cfg.dnsAddresses(),
-		ClusterInfo:              clusterinfocontroller.Config{Info: l.clusterInfo, Changed: l.infoChanged},
+		ClusterInfo:              clusterinfocontroller.Config{Info: l.clusterInfo, Changed: l.infoChanged, ServiceCIDRs: l.informers.ServiceCIDRs().Informer()},
 		DiscoveryChanged:         l.aggregator.DiscoveryChanged(),
 		IsAggregated:             l.aggregator.Serves,
 		Aggregation:              l.aggregation(),

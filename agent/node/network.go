@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"strconv"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
@@ -30,6 +31,7 @@ func (n *Node) makeOverlay(factory informers.Factory) error {
 	}
 	in := instance.Of(n.cfg.DataDir)
 	n.network = &network{
+		ranges: n.cfg.Proxy.PodCIDRs,
 		config: func(blocks []netip.Prefix, mtu int) error {
 			// The whole block is routed to this box, so addresses outside of the cluster's range
 			// would become unreachable.
@@ -42,14 +44,17 @@ func (n *Node) makeOverlay(factory informers.Factory) error {
 			return err
 		},
 		find: func(blocks []netip.Prefix) (int, error) {
-			return overlay.MTU(n.overlay.Mode(), n.cfg.Kubelet.NodeIPs, blocks, n.cfg.MTU)
+			n.mu.Lock()
+			ips := n.ips
+			n.mu.Unlock()
+			return overlay.MTU(n.overlay.Mode(), ips, blocks, n.cfg.MTU)
 		},
 	}
 	n.overlay, err = overlay.New(overlay.Config{
 		NodeName: n.cfg.Kubelet.NodeName, Mode: mode, Link: in.Overlay(), MTU: n.cfg.MTU,
 		ClusterCIDRs: n.cfg.Proxy.PodCIDRs, ServiceCIDRs: n.cfg.Proxy.ServiceCIDRs,
-		KeyFile: filepath.Join(n.cfg.DataDir, "agent", "wireguard.key"), PublishKey: n.publishKey,
-		OnMTU: n.adoptMTU, OnProblem: n.tellProblem, Logger: n.cfg.Logger,
+		KeyFile: filepath.Join(n.cfg.DataDir, "agent", "wireguard.key"), PublishKey: n.publishKey, PublishMTU: n.publishMTU,
+		OnMTU: n.adoptMTU, OnProblem: n.tellProblem, OnNetworkChange: n.networkChanged, Logger: n.cfg.Logger,
 	}, factory.Nodes().Informer())
 	return err
 }
@@ -79,6 +84,19 @@ func (n *Node) SetOverlay(name string) error {
 	return n.overlay.SetMode(mode)
 }
 
+// SetAddedServiceCIDRs changes the ranges of services besides the configured ones.
+func (n *Node) SetAddedServiceCIDRs(ranges []netip.Prefix) {
+	if n.proxy != nil {
+		n.proxy.SetAddedServiceCIDRs(ranges)
+	}
+}
+
+func (n *Node) networkChanged() {
+	if n.proxy != nil {
+		n.proxy.NetworkChanged()
+	}
+}
+
 // adoptMTU sets the MTU for new pods.
 func (n *Node) adoptMTU(mtu int) {
 	if err := n.network.setMTU(mtu); err != nil {
@@ -88,7 +106,19 @@ func (n *Node) adoptMTU(mtu int) {
 
 // publishKey publishes the node's WireGuard public key in an annotation of the Node.
 func (n *Node) publishKey(ctx context.Context, key string) error {
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": map[string]string{overlay.KeyAnnotation: key}}})
+	return n.annotate(ctx, overlay.KeyAnnotation, key)
+}
+
+// publishMTU publishes the MTU of the node's pods in an annotation of the Node, which it removes for 0.
+func (n *Node) publishMTU(ctx context.Context, mtu int) error {
+	if mtu == 0 {
+		return n.annotate(ctx, overlay.MTUAnnotation, nil)
+	}
+	return n.annotate(ctx, overlay.MTUAnnotation, strconv.Itoa(mtu))
+}
+
+func (n *Node) annotate(ctx context.Context, key string, value any) error {
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": map[string]any{key: value}}})
 	if err != nil {
 		return err
 	}
@@ -108,6 +138,8 @@ func (n *Node) tellProblem(text string) {
 
 // network is the configuration file of the built-in CNI plugin.
 type network struct {
+	// ranges are the cluster's pod ranges.
+	ranges []netip.Prefix
 	// config writes the file.
 	config func(blocks []netip.Prefix, mtu int) error
 	// find returns the MTU. With an error, it returns the MTU that fits, or 0.
@@ -125,7 +157,10 @@ func (n *network) setBlocks(cidrs []string) error {
 		if err != nil {
 			return fmt.Errorf("the node's pod address block: %w", err)
 		}
-		blocks = append(blocks, p)
+		// A Node can get the block of a new family before this process has learned of that.
+		if len(blocks) == 0 || len(n.ranges) == 0 || clusterinfo.HasFamily(n.ranges, p.Addr()) {
+			blocks = append(blocks, p)
+		}
 	}
 	mtu, err := n.find(blocks)
 	// The overlay reports an MTU that does not fit; pods can use the one that does.

@@ -63,7 +63,7 @@ func (o Options) ConfigFor(dataDir, name string, ips []netip.Addr, info clusteri
 			LeaseDuration: info.NodeMonitorGracePeriod, Options: o.Kubelet, TLS: o.TLS,
 		},
 		Proxy: proxy.Config{
-			NodeName: name, NodeIPs: ips, PodCIDRs: info.ClusterCIDRs, ServiceCIDRs: info.ServiceCIDRs,
+			NodeName: name, NodeIPs: ips, PodCIDRs: info.ClusterCIDRs, ServiceCIDRs: info.ServiceCIDRs, AddedServiceCIDRs: info.AddedServiceCIDRs,
 			ClusterDNS: info.ClusterDNS, ClusterDomain: info.ClusterDomain,
 			DisableDNS: len(info.ClusterDNS) == 0,
 		},

@@ -42,6 +42,9 @@ const LeavePath = "/skiff/v1/leave"
 type Info struct {
 	// ClusterCIDRs are the address ranges of pods, ServiceCIDRs the ones of services.
 	ClusterCIDRs, ServiceCIDRs []netip.Prefix
+	// AddedServiceCIDRs are further ranges of services, from ServiceCIDR objects. They change while
+	// nodes run.
+	AddedServiceCIDRs []netip.Prefix
 	// ClusterDNS are the service addresses at which the nodes answer DNS queries; none if another
 	// program provides the cluster's DNS.
 	ClusterDNS []netip.Addr
@@ -76,6 +79,7 @@ const AuthoritiesAnnotation = "skiff/authorities"
 const (
 	keyClusterCIDRs  = "cluster-cidr"
 	keyServiceCIDRs  = "service-cidr"
+	keyAddedCIDRs    = "added-service-cidr"
 	keyClusterDNS    = "cluster-dns"
 	keyPodDNS        = "pod-dns"
 	keyClusterDomain = "cluster-domain"
@@ -104,7 +108,9 @@ func (i Info) ConfigMap() *corev1.ConfigMap {
 			keyClientCA:      string(i.ClientCA),
 		},
 	}
-	for key, value := range map[string]string{keyServerCA: string(i.ServerCA), keyKubeletCA: string(i.KubeletCA), keyAuthorities: i.Authorities} {
+	for key, value := range map[string]string{
+		keyServerCA: string(i.ServerCA), keyKubeletCA: string(i.KubeletCA), keyAuthorities: i.Authorities, keyAddedCIDRs: join(i.AddedServiceCIDRs),
+	} {
 		if value != "" {
 			cm.Data[key] = value
 		}
@@ -129,6 +135,7 @@ func FromConfigMap(cm *corev1.ConfigMap) (Info, error) {
 		ServerCA:               optional(cm.Data[keyServerCA]),
 		KubeletCA:              optional(cm.Data[keyKubeletCA]),
 		Authorities:            cm.Data[keyAuthorities],
+		AddedServiceCIDRs:      list(&r, keyAddedCIDRs, netip.ParsePrefix),
 	}
 	if len(i.Servers) == 0 {
 		r.bad(keyServers, errors.New("is missing"))

@@ -1,6 +1,9 @@
 package clusterinfo
 
-import "net/netip"
+import (
+	"net/netip"
+	"slices"
+)
 
 // The prefix lengths of the nodes' pod CIDRs.
 const (
@@ -36,4 +39,15 @@ func Contains(ranges []netip.Prefix, a netip.Addr) bool {
 		}
 	}
 	return false
+}
+
+// HasFamily reports whether one of the ranges has the IP family of an address.
+func HasFamily(ranges []netip.Prefix, a netip.Addr) bool {
+	return slices.ContainsFunc(ranges, func(r netip.Prefix) bool { return r.Addr().Is4() == a.Is4() })
+}
+
+// Extends reports whether the ranges in now contain those in was, in the same order: they may have
+// grown, or gained a second family.
+func Extends(now, was []netip.Prefix) bool {
+	return len(now) >= len(was) && slices.EqualFunc(now[:len(was)], was, func(n, w netip.Prefix) bool { return Within([]netip.Prefix{n}, w) })
 }

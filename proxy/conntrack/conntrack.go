@@ -50,6 +50,13 @@ func New(cfg Config) (*Cleaner, error) {
 // Close closes the connections to the kernel. Run must have returned.
 func (c *Cleaner) Close() { c.table.Close() }
 
+// SetServiceCIDRs changes the service ranges.
+func (c *Cleaner) SetServiceCIDRs(ranges []netip.Prefix) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.cfg.ServiceCIDRs = ranges
+}
+
 // BeforeApply must be called before changes are applied. It ensures that the first clients of new
 // endpoints are not mistaken for clients of removed ones.
 func (c *Cleaner) BeforeApply(changes []service.Change) {

@@ -23,6 +23,8 @@ type Config struct {
 	Addresses []netip.Addr
 	// ServiceCIDRs are the ranges that are routed to loopback.
 	ServiceCIDRs []netip.Prefix
+	// Added are further ranges that are routed to loopback. They have no Source.
+	Added []netip.Prefix
 	// Sources are the node's addresses. The box's processes use them as the source of packets to
 	// services. If a family has none, or a loopback address, to which replies could not be routed, the
 	// kernel chooses another one.
@@ -43,17 +45,17 @@ func Ensure(cfg Config) error {
 	if err := netlink.LinkSetUp(lo); err != nil {
 		return fmt.Errorf("set loopback up: %w", err)
 	}
-	for _, a := range cfg.Addresses {
-		if err := netlink.AddrReplace(lo, hostAddr(a)); err != nil {
-			return fmt.Errorf("add %s to loopback: %w", a, err)
-		}
-	}
-	if err := removeAddresses(cfg, lo); err != nil {
+	if err := ensureAddresses(cfg, lo); err != nil {
 		return err
 	}
 	wanted := routes(cfg, lo)
 	for _, r := range wanted {
-		if err := netlink.RouteReplace(r); err != nil {
+		err := netlink.RouteReplace(r)
+		if errors.Is(err, unix.EINVAL) && r.Src != nil { // the box has lost the address, for now
+			r.Src = nil
+			err = netlink.RouteReplace(r)
+		}
+		if err != nil {
 			return fmt.Errorf("route %s to loopback: %w", r.Dst, err)
 		}
 	}
@@ -62,20 +64,28 @@ func Ensure(cfg Config) error {
 	})
 }
 
-// removeAddresses removes addresses in the service range from loopback, except for those in cfg.
-func removeAddresses(cfg Config, lo netlink.Link) error {
+// ensureAddresses adds the addresses in cfg to loopback, and removes others in the service range. It
+// leaves existing ones alone, because every change of an address leads to another call.
+func ensureAddresses(cfg Config, lo netlink.Link) error {
 	list, err := hostnet.Dump(func() ([]netlink.Addr, error) { return netlink.AddrList(lo, netlink.FAMILY_ALL) })
 	if err != nil {
 		return fmt.Errorf("list addresses of loopback: %w", err)
 	}
+	missing := slices.Clone(cfg.Addresses)
 	for _, have := range list {
 		a, ok := netip.AddrFromSlice(have.IP)
 		a = a.Unmap()
+		missing = slices.DeleteFunc(missing, func(m netip.Addr) bool { return m == a })
 		if !ok || slices.Contains(cfg.Addresses, a) || !slices.ContainsFunc(cfg.ServiceCIDRs, func(p netip.Prefix) bool { return p.Contains(a) }) {
 			continue
 		}
 		if err := netlink.AddrDel(lo, &have); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
 			return fmt.Errorf("remove %s from loopback: %w", a, err)
+		}
+	}
+	for _, a := range missing {
+		if err := netlink.AddrReplace(lo, hostAddr(a)); err != nil {
+			return fmt.Errorf("add %s to loopback: %w", a, err)
 		}
 	}
 	return nil
@@ -89,7 +99,7 @@ func routes(cfg Config, lo netlink.Link) (list []*netlink.Route) {
 			Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL, Scope: netlink.SCOPE_HOST, Protocol: hostnet.ServiceRoutes,
 		})
 	}
-	for _, p := range cfg.ServiceCIDRs {
+	for _, p := range slices.Concat(cfg.ServiceCIDRs, cfg.Added) {
 		r := &netlink.Route{
 			LinkIndex: lo.Attrs().Index, Dst: ipNet(p),
 			Scope: netlink.SCOPE_LINK, Protocol: hostnet.ServiceRoutes, Priority: hostnet.DefaultMetric(p.Addr()),

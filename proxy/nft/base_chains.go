@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"net/netip"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 )
 
 // Chains that do not depend on the services.
@@ -69,9 +71,9 @@ func (t *Table) addBaseChains() {
 	f := t.f
 	t.chain(chainReject, rule(isTCP(), []expr.Any{resetTCP()}), []expr.Any{f.unreachable()})
 	t.chain(chainDrop, verdict(expr.VerdictDrop))
-	closed := t.frontends(t.closed, t.closedNodePorts)
-	t.chain(chainClosed, closed...)
-	t.chain(chainUnclaimed, slices.Concat(closed, t.rejectServiceCIDRs())...)
+	t.chain(chainClosed, t.frontends(t.closed, t.closedNodePorts)...)
+	t.addUnclaimedChain()
+	t.addClampChain()
 	t.chain(chainFirewall, f.registers().destination().protocolAndPort().verdict(t.firewall))
 
 	// These rules are repeated in each hook, because a common chain would cost every new connection
@@ -94,8 +96,45 @@ func (t *Table) addBaseChains() {
 	filter("firewall-prerouting", nftables.ChainHookPrerouting, early, rule(newConnection(), jump(chainFirewall)))
 	filter("firewall-output", nftables.ChainHookOutput, early, rule(newConnection(), notDirect(), jump(chainFirewall)))
 	filter("filter-input", nftables.ChainHookInput, nftables.ChainPriorityFilter, rule(newConnection(), jump(chainClosed)))
-	filter("filter-forward", nftables.ChainHookForward, nftables.ChainPriorityFilter, rule(newConnection(), jump(chainUnclaimed)))
+	filter("filter-forward", nftables.ChainHookForward, nftables.ChainPriorityFilter, rule(isSYN(), jump(chainClamp)), rule(newConnection(), jump(chainUnclaimed)))
 	filter("filter-output", nftables.ChainHookOutput, nftables.ChainPriorityFilter, rule(newConnection(), notDirect(), jump(chainUnclaimed)))
+}
+
+// closeBeforeRouting rejects or drops the pods' packets to closed services of IPv6 earlier than those of
+// IPv4. The kernel never forwards IPv6 to loopback, where the service range is routed, so they would not
+// get to the forward hook. Kernels before 5.11 cannot reject that early, and answer "no route" instead.
+// That is why this is a transaction of its own.
+func (t *Table) closeBeforeRouting() error {
+	if t.f != ipv6 {
+		return nil
+	}
+	t.hook(&nftables.Chain{
+		Name: "filter-prerouting", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityFilter,
+	}, rule(newConnection(), notDirect(), jump(chainUnclaimed)))
+	err := t.commit()
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		return t.reconnect()
+	}
+	return err
+}
+
+func (t *Table) addUnclaimedChain() {
+	t.chain(chainUnclaimed, slices.Concat(t.frontends(t.closed, t.closedNodePorts), t.rejectServiceCIDRs())...)
+}
+
+// SetAddedRanges changes the service ranges besides the configured ones, in one transaction.
+func (t *Table) SetAddedRanges(ranges []netip.Prefix) error {
+	same := slices.Equal(t.added, ranges)
+	t.added = ranges
+	if same || t.closed == nil || t.broken {
+		return nil // the next Reset uses them
+	}
+	t.conn.FlushChain(&nftables.Chain{Name: chainUnclaimed, Table: t.table})
+	t.addUnclaimedChain()
+	if err := t.commit(); err != nil {
+		return fmt.Errorf("change the service ranges in nftables: %w", err)
+	}
+	return nil
 }
 
 // frontends returns the rules that look up the packet's frontend in two verdict maps.
@@ -134,7 +173,7 @@ func (t *Table) rejectServiceCIDRs() (rules [][]expr.Any) {
 			rules = append(rules, rule(t.f.equal(t.f.daddr, a), verdict(expr.VerdictReturn)))
 		}
 	}
-	for _, p := range t.cfg.ServiceCIDRs {
+	for _, p := range slices.Concat(t.cfg.ServiceCIDRs, t.added) {
 		if t.f.has(p.Addr()) {
 			rules = append(rules, rule(t.f.within(t.f.daddr, p, true), jump(chainReject)))
 		}

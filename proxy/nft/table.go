@@ -36,6 +36,8 @@ type Table struct {
 	conn  *nftables.Conn
 	// localhostSource replaces the source of packets from localhost to node ports (localhost.go).
 	localhostSource netip.Addr
+	// added are further service ranges.
+	added []netip.Prefix
 	// broken means that the connection must be replaced.
 	broken bool
 
@@ -85,7 +87,10 @@ func (t *Table) Reset(rules service.Rules) error {
 		return err
 	}
 	t.addBaseChains()
-	return t.Apply(service.Diff(nil, rules))
+	if err := t.Apply(service.Diff(nil, rules)); err != nil {
+		return err
+	}
+	return t.closeBeforeRouting()
 }
 
 // Apply applies the changes in one transaction. It ignores frontends of the other family.

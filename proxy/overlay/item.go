@@ -157,6 +157,8 @@ type Route struct {
 	// OnLink means that Via is directly reachable, even though it is not in a network of the link.
 	OnLink bool
 	Metric int
+	// MTU is 0 if the link's applies.
+	MTU int
 }
 
 // Key implements Item.
@@ -175,6 +177,9 @@ func (r Route) String() string {
 	}
 	if r.OnLink {
 		b.WriteString(" onlink")
+	}
+	if r.MTU != 0 {
+		fmt.Fprintf(&b, " mtu %d", r.MTU)
 	}
 	return b.String()
 }

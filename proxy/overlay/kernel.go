@@ -93,7 +93,7 @@ func routeOf(r *netlink.Route, names map[int]string) (Route, bool) {
 	dst, ok := prefixOf(r.Dst)
 	out := Route{
 		Dst: dst, Via: addrOf(r.Gw), Dev: names[r.LinkIndex], Src: addrOf(r.Src),
-		OnLink: r.Flags&int(netlink.FLAG_ONLINK) != 0, Metric: r.Priority,
+		OnLink: r.Flags&int(netlink.FLAG_ONLINK) != 0, Metric: r.Priority, MTU: r.MTU,
 	}
 	return out, ok
 }
@@ -200,7 +200,7 @@ func (k *kernelTables) underlay(links []netlink.Link) (Underlay, error) {
 // defaultLink returns the index of the link with the default route, 0 if there is none.
 func (k *kernelTables) defaultLink() (int, error) {
 	routes, err := hostnet.Dump(func() ([]netlink.Route, error) {
-		return k.h.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_MAIN}, netlink.RT_FILTER_TABLE)
+		return k.h.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Table: unix.RT_TABLE_MAIN}, netlink.RT_FILTER_TABLE)
 	})
 	if err != nil {
 		return 0, fmt.Errorf("list routes: %w", err)

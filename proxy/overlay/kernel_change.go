@@ -148,7 +148,7 @@ func (k *kernelTables) route(r Route, write func(*netlink.Route) error) error {
 	}
 	out := &netlink.Route{
 		Dst: ipNet(r.Dst), LinkIndex: l.Attrs().Index, Gw: r.Via.AsSlice(), Src: r.Src.AsSlice(),
-		Priority: r.Metric, Protocol: hostnet.OverlayRoutes,
+		Priority: r.Metric, MTU: r.MTU, Protocol: hostnet.OverlayRoutes,
 	}
 	if r.OnLink {
 		out.Flags = int(netlink.FLAG_ONLINK)

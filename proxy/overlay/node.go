@@ -3,9 +3,12 @@ package overlay
 import (
 	"net/netip"
 	"slices"
+	"strconv"
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 	corev1 "k8s.io/api/core/v1"
+
+	"skiff/internal/clusterinfo"
 )
 
 // KeyAnnotation is the annotation with a node's public WireGuard key.
@@ -20,6 +23,8 @@ type Node struct {
 	PodCIDRs []netip.Prefix
 	// PublicKey is the public key of the node's WireGuard link, "" if it is not published yet.
 	PublicKey string
+	// MTU is the MTU of the node's pods, 0 if it is the usual one; see MTUAnnotation.
+	MTU int
 	// Created is the creation time of the Node object, in Unix time.
 	Created int64
 }
@@ -28,6 +33,9 @@ type Node struct {
 // which a box without a network has.
 func nodeOf(o *corev1.Node) Node {
 	n := Node{Name: o.Name, Created: o.CreationTimestamp.Unix()}
+	if mtu, err := strconv.ParseUint(o.Annotations[MTUAnnotation], 10, 16); err == nil {
+		n.MTU = int(mtu)
+	}
 	if key, err := wgtypes.ParseKey(o.Annotations[KeyAnnotation]); err == nil {
 		n.PublicKey = key.String()
 	}
@@ -46,8 +54,17 @@ func nodeOf(o *corev1.Node) Node {
 	return n
 }
 
+// in returns the node without a second pod CIDR of a family that the ranges lack. Nodes can get one
+// before this process has learned of the new family.
+func (n Node) in(ranges []netip.Prefix) Node {
+	if len(n.PodCIDRs) == 2 && !clusterinfo.HasFamily(ranges, n.PodCIDRs[1].Addr()) {
+		n.PodCIDRs = n.PodCIDRs[:1]
+	}
+	return n
+}
+
 func (n Node) equal(o Node) bool {
-	return n.Name == o.Name && n.Created == o.Created && n.PublicKey == o.PublicKey && slices.Equal(n.Addresses, o.Addresses) && slices.Equal(n.PodCIDRs, o.PodCIDRs)
+	return n.Name == o.Name && n.Created == o.Created && n.MTU == o.MTU && n.PublicKey == o.PublicKey && slices.Equal(n.Addresses, o.Addresses) && slices.Equal(n.PodCIDRs, o.PodCIDRs)
 }
 
 // isComplete reports whether the node has an address and a pod CIDR, so that its pods can be

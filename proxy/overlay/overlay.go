@@ -36,13 +36,18 @@ type Config struct {
 	KeyFile string
 	// PublishKey sets this node's KeyAnnotation.
 	PublishKey func(ctx context.Context, key string) error
+	// PublishMTU sets this node's MTUAnnotation, or removes it for 0. It may be nil.
+	PublishMTU func(ctx context.Context, mtu int) error
 	// OnMTU is called with the initial MTU of the pods' links, and whenever the MTU changes. It may
 	// be nil.
 	OnMTU func(int)
 	// OnProblem is called with a one-line description of each new problem of the pod network.
 	// Problems are also logged. It may be nil.
 	OnProblem func(string)
-	Logger    *slog.Logger
+	// OnNetworkChange is called after the box's links or addresses have changed, or a default route
+	// outside of the main table. It may be nil.
+	OnNetworkChange func()
+	Logger          *slog.Logger
 }
 
 // Overlay connects the pods on this node to pods on other nodes.
@@ -145,6 +150,9 @@ func (o *Overlay) loop(ctx context.Context, events <-chan event, ready func()) e
 			continue
 		case <-settled:
 			o.have, settled = nil, nil
+			if o.cfg.OnNetworkChange != nil {
+				o.cfg.OnNetworkChange()
+			}
 		}
 		if err := o.sync(ctx); err != nil {
 			o.have = nil
@@ -192,7 +200,7 @@ func (o *Overlay) sync(ctx context.Context) error {
 	}
 	want, more := p.plan()
 	o.keepRoamedEndpoints(want)
-	err = errors.Join(unable, o.publish(ctx, self), reconcile(o.kernel, o.have, want))
+	err = errors.Join(unable, o.publish(ctx, self), reconcile(o.kernel, o.have, want), o.publishMTU(ctx, self))
 	o.have = want
 	if len(want) > 0 {
 		for _, b := range self.PodCIDRs {
@@ -253,7 +261,7 @@ func (o *Overlay) snapshot() (self Node, others []Node) {
 func (o *Overlay) handler() cache.ResourceEventHandler {
 	take := func(obj any) {
 		if n, ok := obj.(*corev1.Node); ok {
-			o.updateNode(nodeOf(n))
+			o.updateNode(nodeOf(n).in(o.cfg.ClusterCIDRs))
 		}
 	}
 	return cache.ResourceEventHandlerFuncs{

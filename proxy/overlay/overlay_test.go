@@ -111,6 +111,7 @@ func TestMTU(t *testing.T) {
 	b := newRealBox(t)
 	b.setUp(Uplink{Name: "eth0", MTU: 1500, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/24")}})
 	b.setUp(Uplink{Name: "eth1", MTU: 9000, Prefixes: []netip.Prefix{netip.MustParsePrefix("198.51.100.1/24")}})
+	b.setUp(Uplink{Name: "vpn0", MTU: 1280, Prefixes: []netip.Prefix{netip.MustParsePrefix("100.64.0.1/32"), netip.MustParsePrefix("fd7a::1/128")}})
 	b.must(b.h.RouteAdd(&netlink.Route{Gw: net.IPv4(198, 51, 100, 254)}))
 	for _, c := range []struct {
 		mode          Mode
@@ -127,6 +128,10 @@ func TestMTU(t *testing.T) {
 		{VXLAN, "192.0.2.1", 1280, 1280, false, true},
 		{VXLAN, "192.0.2.1", 1200, 1450, true, true},
 		{VXLAN, "192.0.2.1", 9000, 1450, true, false},
+		{VXLAN, "100.64.0.1", 0, 1230, false, false},
+		{VXLAN, "100.64.0.1", 0, 1280, false, true}, // in fragments
+		{WireGuard, "fd7a::1", 0, 1280, false, true},
+		{VXLAN, "fd7a::1", 0, 0, true, true},
 	} {
 		blocks := []netip.Prefix{netip.MustParsePrefix("10.42.0.0/24")}
 		if c.ipv6ed {

@@ -82,7 +82,7 @@ func (p planner) vxlan() (State, []string) {
 		want.put(FDBEntry{MAC: mac, To: to})
 		for _, b := range p.reachable(n) {
 			want.put(Neighbour{Addr: b.Addr(), MAC: mac})
-			want.put(Route{Dst: b, Via: b.Addr(), Dev: p.link, Src: p.self.source(b), OnLink: true, Metric: hostnet.DefaultMetric(b.Addr())})
+			want.put(Route{Dst: b, Via: b.Addr(), Dev: p.link, Src: p.self.source(b), OnLink: true, Metric: hostnet.DefaultMetric(b.Addr()), MTU: p.routeMTU(n, b)})
 		}
 	}
 	return want, problems
@@ -109,7 +109,7 @@ func (p planner) hostGW() (State, []string) {
 func (p planner) gateway(n Node, b netip.Prefix) (Route, bool) {
 	for _, a := range n.Addresses {
 		if l, ok := p.underlay.shared(a); ok && a.Is4() == b.Addr().Is4() {
-			return Route{Dst: b, Via: a, Dev: l.Name, Metric: hostnet.DefaultMetric(b.Addr())}, true
+			return Route{Dst: b, Via: a, Dev: l.Name, Metric: hostnet.DefaultMetric(b.Addr()), MTU: p.routeMTU(n, b)}, true
 		}
 	}
 	return Route{}, false
@@ -136,7 +136,7 @@ func (p planner) wireguard() State {
 		peer.Allowed = joinPrefixes(allowed[n.PublicKey])
 		want[peer.Key()] = peer
 		for _, b := range blocks {
-			want.put(Route{Dst: b, Dev: p.link, Src: p.self.source(b), Metric: hostnet.DefaultMetric(b.Addr())})
+			want.put(Route{Dst: b, Dev: p.link, Src: p.self.source(b), Metric: hostnet.DefaultMetric(b.Addr()), MTU: p.routeMTU(n, b)})
 		}
 	}
 	return want

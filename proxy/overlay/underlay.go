@@ -87,6 +87,11 @@ func (u Underlay) mtu(mode Mode, self Node, configured int) (int, error) {
 	fits, least := min(size-mode.overhead(v6), 65535), MinMTU
 	if slices.ContainsFunc(self.PodCIDRs, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
 		least = minMTU6
+		// IPv6 cannot do with less, so the link below has to fragment (RFC 8200, section 5). Linux does
+		// not fragment vxlan packets of IPv6.
+		if fits >= MinMTU && (mode == WireGuard || mode == VXLAN && !v6) {
+			fits = max(fits, least)
+		}
 	}
 	switch {
 	case fits < least:

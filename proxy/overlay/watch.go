@@ -38,7 +38,7 @@ func (e event) concerns(u Underlay) bool {
 	return ok && (e.gone || known.MTU != e.link.MTU || known.Up != e.link.Up)
 }
 
-// watchKernel returns a channel with changes of links and addresses, and removals of the overlay's
+// watchKernel returns a channel with changes of links, addresses and the default routes of VPNs, and removals of the overlay's
 // routes, neighbours and FDB entries, until ctx is done.
 func watchKernel(ctx context.Context, link string) (<-chan event, error) {
 	socket, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR,
@@ -113,8 +113,13 @@ func eventOf(m syscall.NetlinkMessage, link string) (event, bool) {
 	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
 		// Ignore link-local addresses: each link has one for IPv6, even those of pods.
 		return event{}, len(m.Data) < unix.SizeofIfAddrmsg || m.Data[3] != unix.RT_SCOPE_LINK
-	case unix.RTM_DELROUTE:
-		return event{}, len(m.Data) >= unix.SizeofRtMsg && m.Data[5] == byte(hostnet.OverlayRoutes)
+	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
+		if len(m.Data) < unix.SizeofRtMsg {
+			break
+		}
+		route := nl.DeserializeRtMsg(m.Data)
+		lost := m.Header.Type == unix.RTM_DELROUTE && route.Protocol == byte(hostnet.OverlayRoutes)
+		return event{}, lost || route.Table != unix.RT_TABLE_MAIN && route.Dst_len < hostnet.MinNetworkBits
 	case unix.RTM_DELNEIGH:
 		n, err := netlink.NeighDeserialize(m.Data)
 		if err != nil {

@@ -15,6 +15,9 @@ import (
 type Ranges struct {
 	// ServiceCIDRs are the service ranges, and PodCIDRs the pod ranges.
 	ServiceCIDRs, PodCIDRs []netip.Prefix
+	// Added are further service ranges, from ServiceCIDR objects. Nobody has compared them with the
+	// networks of all boxes, so Networks are those of this box that overlap them.
+	Added, Networks []netip.Prefix
 	// Ports are the host ports that nodes and API servers listen on.
 	Ports []corev1.ContainerPort
 }
@@ -27,6 +30,8 @@ type Reserved struct {
 	// nodes are the addresses of all nodes and API servers.
 	nodes map[netip.Addr]bool
 	ports map[Port]bool
+	// exclusive are the added ranges that only have services.
+	exclusive []netip.Prefix
 }
 
 // Reserve returns the reserved frontends of a cluster with these nodes. apiServers are the endpoint
@@ -56,12 +61,38 @@ func Reserve(ranges Ranges, nodes []*corev1.Node, apiServers []*discoveryv1.Endp
 			}
 		}
 	}
+	r.exclusive = slices.DeleteFunc(slices.Clone(ranges.Added), r.hasHosts)
 	return r
 }
 
-// Equal reports whether both reserve the same frontends. They must have the same Ranges.
+// hasHosts reports whether a range overlaps the addresses of pods, nodes or this box's neighbours.
+func (r *Reserved) hasHosts(p netip.Prefix) bool {
+	for a := range r.nodes {
+		if p.Contains(a) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(r.ranges.PodCIDRs, p.Overlaps) || slices.ContainsFunc(r.ranges.Networks, p.Overlaps)
+}
+
+// Exclusive returns the added ranges that only have services, so that packets to their other addresses
+// can be rejected. Doing that for the other added ranges would cut off hosts.
+func (r *Reserved) Exclusive() []netip.Prefix {
+	if r == nil {
+		return nil
+	}
+	return r.exclusive
+}
+
+// Equal reports whether both reserve the same frontends. They must have the same configured ranges.
 func (r *Reserved) Equal(o *Reserved) bool {
-	return r != nil && o != nil && maps.Equal(r.nodes, o.nodes) && maps.Equal(r.ports, o.ports)
+	return r != nil && o != nil && maps.Equal(r.nodes, o.nodes) && maps.Equal(r.ports, o.ports) && r.SameRanges(o)
+}
+
+// SameRanges reports whether both treat added ranges alike.
+func (r *Reserved) SameRanges(o *Reserved) bool {
+	return r != nil && o != nil && slices.Equal(r.ranges.Added, o.ranges.Added) && slices.Equal(r.ranges.Networks, o.ranges.Networks) &&
+		slices.Equal(r.exclusive, o.exclusive)
 }
 
 // IsNode reports whether a node or an API server has an address.
@@ -106,13 +137,15 @@ func (r *Reserved) Refuse(field Field, f Frontend) string {
 		}
 	case !unicast(f.Addr):
 		return "it is not a global unicast address"
-	case slices.ContainsFunc(r.ranges.ServiceCIDRs, contains):
+	case slices.ContainsFunc(r.ranges.ServiceCIDRs, contains), slices.ContainsFunc(r.exclusive, contains):
 		// The API server ensures that cluster IPs are unique.
 		if field != ClusterIPs {
 			return "the address is in the service range"
 		}
 	case slices.ContainsFunc(r.ranges.PodCIDRs, contains):
 		return "the address is in the pod range"
+	case field == ClusterIPs && slices.ContainsFunc(r.ranges.Networks, contains):
+		return "the address is in a network of this box"
 	case needed && r.nodes[f.Addr]:
 		return "this port is reserved on the addresses of nodes"
 	}

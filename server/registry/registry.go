@@ -260,7 +260,11 @@ func (r reader) List(ctx context.Context, resource schema.GroupResource, namespa
 	if !ok {
 		return nil, fmt.Errorf("list %s: unknown resource", resource)
 	}
-	list, err := r.r.backend.List(ctx, s.prefix+namespace+"/", store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}})
+	prefix := s.prefix
+	if namespace != "" {
+		prefix += namespace + "/"
+	}
+	list, err := r.r.backend.List(ctx, prefix, store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}})
 	if err != nil {
 		return nil, err
 	}

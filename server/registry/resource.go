@@ -230,8 +230,8 @@ type Reservation struct {
 type Reader interface {
 	// Exists reports whether a reservation key is taken.
 	Exists(ctx context.Context, key string) (bool, error)
-	// List returns the objects of a resource in a namespace. They are read-only and may be
-	// stale.
+	// List returns the objects of a resource in a namespace, or all of them for "". They are
+	// read-only and may be stale.
 	List(ctx context.Context, resource schema.GroupResource, namespace string) ([]Object, error)
 }
 

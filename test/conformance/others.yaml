@@ -20,6 +20,8 @@ areas:
   - {name: "ConfigMaps, Secrets, downward API", specs: '^\[sig-storage\] (ConfigMap|Secrets|Projected|Downward)'}
   - {name: "NFS and iSCSI", specs: '^\[sig-storage\].*(\[Driver: (nfs|iscsi)|NFS)'}
   - {name: "Other volumes and drivers", specs: '^\[sig-storage\]'}
+  - {name: "Dual-stack", specs: '^\[sig-network\].*\[Feature:IPv6DualStack\]'}
+  - {name: "ServiceCIDRs", specs: '^\[sig-network\].*Service ?CIDR'}
   - {name: "HorizontalPodAutoscalers", specs: '^\[sig-autoscaling\]'}
   - {name: "Custom resources, apply, quotas, admission, watches", specs: '^\[sig-api-machinery\]'}
   - {name: "Authentication and authorization", specs: '^\[sig-auth\]'}

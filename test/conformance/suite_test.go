@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -31,6 +32,7 @@ var (
 	skip     = flag.String("skip-specs", "", "skip specs whose names match")
 	others   = flag.Bool("others", false, "run specs without the label [Conformance], except those that others.yaml leaves out")
 	parallel = flag.Int("parallel-specs", 4, "number of specs that run concurrently, except serial ones")
+	families = flag.String("families", "4", "IP families of the cluster, the primary one first: 4, 6, 46 or 64")
 	strict   = flag.Bool("strict", false, "fail if a spec does not pass")
 )
 
@@ -149,7 +151,11 @@ func newCluster(t *testing.T) *host.Host {
 	if err != nil {
 		t.Fatal(err)
 	}
-	network := host.NewNetwork(t)
+	f := host.Families(*families)
+	if !slices.Contains([]host.Families{host.IPv4, host.IPv6, host.DualStack, host.IPv6First}, f) {
+		t.Fatalf("-families: unknown value %q, expected 4, 6, 46 or 64", f)
+	}
+	network := host.NewNetworkOf(t, f)
 	server := host.New(t, host.Config{Network: network, NodeName: "one", ResolvConf: string(resolvConf)})
 	agent := host.New(t, host.Config{Network: network, NodeName: "two", ResolvConf: string(resolvConf)})
 	// The DRA driver has the same CDI files on both nodes, and removes them on each by itself.
@@ -158,9 +164,9 @@ func newCluster(t *testing.T) *host.Host {
 			t.Fatalf("give the node its own directory for CDI: %+v", r)
 		}
 	}
-	var flags []string
+	flags := f.Flags()
 	if *others { // some specs for DRA use these versions without checking that they are on
-		flags = []string{"--runtime-config", "resource.k8s.io/v1beta1=true,resource.k8s.io/v1beta2=true"}
+		flags = append(flags, "--runtime-config", "resource.k8s.io/v1beta1=true,resource.k8s.io/v1beta2=true")
 	}
 	server.Start(flags...)
 	agent.StartAgent(server)

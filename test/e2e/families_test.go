@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,7 +29,8 @@ func TestFamilies(t *testing.T) {
 			t.Parallel()
 			lan := host.NewNetworkOf(t, c.network)
 			outside := host.New(t, host.Config{Network: lan, NodeName: "outside"})
-			s := newSite(t, host.Config{Network: lan}, host.Config{Network: lan})
+			box := host.Config{Network: lan, Gateway: outside.Addr}
+			s := newSite(t, box, box)
 			flags := append(c.cluster.Flags(), "--overlay", c.overlay)
 			if r := s.server.Run("skiff", append([]string{"check"}, flags...)...); !strings.Contains(r.Stdout, " "+s.server.Addr.String()+" ") {
 				t.Errorf("skiff check does not find the address:\n%s%s", r.Stdout, r.Stderr)
@@ -45,6 +47,7 @@ func TestFamilies(t *testing.T) {
 			s.connected(t)
 			s.exposed(t, outside)
 			s.noSpoofing(t)
+			s.explainsPull(t, c.network)
 
 			s.agent.Renumber()
 			s.hasAddresses(t, s.agent, s.agent.Addrs()...)
@@ -92,11 +95,7 @@ func familiesOf(addresses []string) (f host.Families) {
 // exposed checks node ports, host ports and masquerading, in each family of the boxes.
 func (s *site) exposed(t *testing.T, outside *host.Host) {
 	t.Helper()
-	server := outside.Command(t.Context(), s.probe, "serve")
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = server.Wait() }) // killed with the test's context
+	s.serveOn(t, outside)
 	for i, pod := range s.pods(t) {
 		node := s.nodes()[i]
 		var in, out, local []string
@@ -129,4 +128,26 @@ func (s *site) noSpoofing(t *testing.T) {
 		"answers '1 packets transmitted' "+enter+"busybox ping -c 1 -W 1 -I "+own+"99 "+peer,
 		enter+"busybox ping -c 1 -W 5 -I "+own+" "+peer)
 	s.inPod(t, pods[1], "answers '^Icmp6InEchos[[:space:]]*1$' cat /proc/net/snmp6")
+}
+
+// explainsPull checks the error for a registry of a family that the boxes do not have.
+func (s *site) explainsPull(t *testing.T, boxes host.Families) {
+	t.Helper()
+	c, ok := map[host.Families]struct{ registry, advice string }{
+		host.IPv6: {"198.51.100.1:5000", "this box only has IPv6, but the registry needs IPv4"},
+		host.IPv4: {"[2001:db8:9::1]:5000", "this box only has IPv4, but the registry needs IPv6"},
+	}[boxes]
+	if !ok {
+		return
+	}
+	s.server.Kubectl("run", "far", "--image", c.registry+"/app:v1")
+	eventually(t, "the pod says what the box needs", func() error {
+		if status := s.server.Kubectl("get", "pod", "far", "-o", "jsonpath={.status.containerStatuses}"); !strings.Contains(status, c.advice) {
+			return errors.New(status)
+		}
+		return nil
+	})
+	if r := s.server.Run("skiff", "images", "pull", c.registry+"/app:v1"); !strings.Contains(r.Stderr, c.advice) {
+		t.Errorf("skiff images pull: %+v", r)
+	}
 }

@@ -53,6 +53,34 @@ func (s *site) deploy(t *testing.T) {
 	s.awaitPods(t)
 }
 
+// serveOn runs `probe serve` on a host until the end of the test.
+func (s *site) serveOn(t *testing.T, h *host.Host) {
+	t.Helper()
+	server := h.Command(t.Context(), s.probe, "serve")
+	if err := server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = server.Wait() }) // killed with the test's context
+}
+
+// untouched returns a function that checks that the containers have not changed.
+func (s *site) untouched(t *testing.T) func() {
+	before := containers(s.server, "app=web")
+	return func() {
+		t.Helper()
+		if after := containers(s.server, "app=web"); after != before {
+			t.Errorf("containers before:\n%safter:\n%s", before, after)
+		}
+	}
+}
+
+// apply applies a manifest, and returns the result.
+func (s *site) apply(t *testing.T, manifest string) host.Result {
+	cmd := s.server.Command(t.Context(), "kubectl", "apply", "-f", "-")
+	cmd.Stdin = strings.NewReader(manifest)
+	return s.server.Finish(cmd)
+}
+
 // replacePods replaces the pods with new ones.
 func (s *site) replacePods(t *testing.T) {
 	t.Helper()

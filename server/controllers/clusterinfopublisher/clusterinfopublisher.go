@@ -8,6 +8,7 @@ import (
 	"maps"
 
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
@@ -31,18 +32,24 @@ type Config struct {
 	Info func() clusterinfo.Info
 	// Changed, if not nil, receives a value when the result of Info changed.
 	Changed <-chan struct{}
+	// ServiceCIDRs, if not nil, is the informer that Info reads the added service ranges from.
+	ServiceCIDRs cache.SharedIndexInformer
 }
 
 // New returns the controller. It has a single key and watches only this ConfigMap.
 func New(clients kubernetes.Interface, cfg Config) reconcile.Controller {
 	own := informers.NewConfigMap(clients, clusterinfo.Namespace, clusterinfo.Name)
 	r := &reconciler{Config: cfg, client: clients, maps: corelisters.NewConfigMapLister(own.GetIndexer())}
-	return reconcile.Controller{
+	c := reconcile.Controller{
 		Name: "cluster-info", Reconciler: r, Keys: []string{key},
 		Sources:      []reconcile.Source{reconcile.For(own)},
 		OwnInformers: []cache.SharedIndexInformer{own},
 		Start:        reconcile.OnSignal(cfg.Changed, key),
 	}
+	if cfg.ServiceCIDRs != nil {
+		c.Sources = append(c.Sources, reconcile.Watch(cfg.ServiceCIDRs, func(_, _ *networkingv1.ServiceCIDR, enqueue func(string)) { enqueue(key) }))
+	}
+	return c
 }
 
 type reconciler struct {

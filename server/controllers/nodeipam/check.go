@@ -11,7 +11,8 @@ import (
 // checkCIDRs records an event for pod CIDRs that this controller would not have assigned. They are
 // immutable, but a deleted Node registers again and gets new ones.
 func (r *reconciler) checkCIDRs(node *corev1.Node) {
-	for _, cidr := range node.Spec.PodCIDRs {
+	// A further block may be from a server that has been restarted with a second family before this one.
+	for _, cidr := range node.Spec.PodCIDRs[:min(len(node.Spec.PodCIDRs), len(r.cidrSets))] {
 		if why := r.objection(node, cidr); why != "" {
 			r.events.Eventf(node, corev1.EventTypeWarning, "CIDRNotUsable",
 				"Other nodes cannot reach the pods in %s: %s. To assign another block, run: kubectl delete node %s", cidr, why, node.Name)

@@ -1,5 +1,5 @@
 // Package nodeipam assigns each node its own block of pod addresses per IP family (spec.podCIDR,
-// spec.podCIDRs).
+// spec.podCIDRs). When the cluster gains a second family, existing nodes get a second block.
 //
 // At each allocation, the controller reads the used blocks from the nodes, so it needs no
 // persistent state. It processes one key at a time and remembers assigned blocks until the cache
@@ -65,7 +65,7 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 		Sources: []reconcile.Source{reconcile.Watch(f.Nodes().Informer(), func(old, new *corev1.Node, enqueue func(string)) {
 			if new == nil {
 				enqueue(old.Name)
-			} else if len(new.Spec.PodCIDRs) == 0 || old == nil || !slices.Equal(old.Spec.PodCIDRs, new.Spec.PodCIDRs) || isReclaimable(new) && !isReclaimable(old) {
+			} else if len(new.Spec.PodCIDRs) == 0 || old == nil || !slices.Equal(old.Spec.PodCIDRs, new.Spec.PodCIDRs) || isReclaimable(new) != isReclaimable(old) {
 				enqueue(new.Name)
 			}
 		})},
@@ -104,11 +104,21 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	if isReclaimable(node) {
 		return reconcile.Result{}, r.allocateWaiting(ctx)
 	}
-	if len(node.Spec.PodCIDRs) > 0 {
+	if !r.needsBlock(node) {
 		r.checkCIDRs(node)
 		return reconcile.Result{}, nil
 	}
 	return reconcile.Result{}, ignoreExhausted(r.allocate(ctx, node))
+}
+
+// needsBlock reports whether a node has no block, or a usable one of only the first of two families.
+func (r *reconciler) needsBlock(n *corev1.Node) bool {
+	has := n.Spec.PodCIDRs
+	if len(has) != 1 || len(r.cidrSets) != 2 {
+		return len(has) == 0
+	}
+	p, err := netip.ParsePrefix(has[0])
+	return err == nil && p == p.Masked() && r.cidrSets[0].clusterCIDR.Contains(p.Addr()) && r.objection(n, has[0]) == ""
 }
 
 // errExhausted means that no block is free. Only a change of another node can alter that, so there is no retry: each one
@@ -128,7 +138,7 @@ func (r *reconciler) allocateWaiting(ctx context.Context) error {
 		return err
 	}
 	for _, n := range all {
-		if len(n.Spec.PodCIDRs) == 0 && n.DeletionTimestamp == nil && !isReclaimable(n) && len(r.cidrSets) > 0 {
+		if r.needsBlock(n) && n.DeletionTimestamp == nil && !isReclaimable(n) && len(r.cidrSets) > 0 {
 			if err := r.allocate(ctx, n); err != nil {
 				return ignoreExhausted(err)
 			}
@@ -140,7 +150,10 @@ func (r *reconciler) allocateWaiting(ctx context.Context) error {
 func (r *reconciler) allocate(ctx context.Context, node *corev1.Node) error {
 	prefixes := r.allocated[node.Name]
 	if prefixes == nil {
-		for _, s := range r.cidrSets {
+		for _, has := range node.Spec.PodCIDRs {
+			prefixes = append(prefixes, netip.MustParsePrefix(has)) // checked by needsBlock
+		}
+		for _, s := range r.cidrSets[len(prefixes):] {
 			p, ok, err := r.freeBlock(s)
 			if err != nil {
 				return err

@@ -16,9 +16,11 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	discoverylisters "k8s.io/client-go/listers/discovery/v1"
+	networkinglisters "k8s.io/client-go/listers/networking/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
+	"skiff/internal/clusterinfo"
 	"skiff/internal/informers"
 	"skiff/proxy/service"
 	"skiff/server/reconcile"
@@ -37,7 +39,7 @@ func New(f informers.Factory, events record.EventRecorder, cfg Config) reconcile
 	services, nodes, slices := f.Services(), f.Nodes(), f.EndpointSlices()
 	r := &reconciler{
 		ranges:   service.Ranges{ServiceCIDRs: cfg.ServiceCIDRs, PodCIDRs: cfg.ClusterCIDRs, Ports: cfg.ReservedPorts},
-		services: services.Lister(), nodes: nodes.Lister(), slices: slices.Lister(), events: events,
+		services: services.Lister(), nodes: nodes.Lister(), slices: slices.Lister(), cidrs: f.ServiceCIDRs().Lister(), events: events,
 	}
 	return reconcile.Controller{
 		Name: "service-address", Reconciler: r,
@@ -46,7 +48,7 @@ func New(f informers.Factory, events record.EventRecorder, cfg Config) reconcile
 				enqueue(reconcile.Key(now))
 			}
 		})},
-		Reads: []cache.SharedIndexInformer{nodes.Informer(), slices.Informer()},
+		Reads: []cache.SharedIndexInformer{nodes.Informer(), slices.Informer(), f.ServiceCIDRs().Informer()},
 	}
 }
 
@@ -59,6 +61,7 @@ type reconciler struct {
 	services corelisters.ServiceLister
 	nodes    corelisters.NodeLister
 	slices   discoverylisters.EndpointSliceLister
+	cidrs    networkinglisters.ServiceCIDRLister
 	events   record.EventRecorder
 }
 
@@ -83,7 +86,13 @@ func (r *reconciler) Reconcile(_ context.Context, key string) (reconcile.Result,
 	if err != nil {
 		return reconcile.Result{}, err
 	}
-	if refused := service.Refusals(service.Reserve(r.ranges, nodes, servers), svc); len(refused) > 0 {
+	cidrs, err := r.cidrs.List(labels.Everything())
+	if err != nil {
+		return reconcile.Result{}, err
+	}
+	ranges := r.ranges
+	ranges.Added = clusterinfo.AddedServiceCIDRs(ranges.ServiceCIDRs, cidrs)
+	if refused := service.Refusals(service.Reserve(ranges, nodes, servers), svc); len(refused) > 0 {
 		r.events.Event(svc, corev1.EventTypeWarning, "AddressReserved", message(refused))
 	}
 	return reconcile.Result{}, nil

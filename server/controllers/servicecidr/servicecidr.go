@@ -1,5 +1,6 @@
 // Package servicecidr maintains the default ServiceCIDR. For all ServiceCIDRs, it maintains the
 // Ready condition and a finalizer that prevents deletion while addresses depend on them (KEP-1880).
+// A range that would take addresses from pods or nodes does not become ready.
 package servicecidr
 
 import (
@@ -15,28 +16,30 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/kubernetes"
+	corelisters "k8s.io/client-go/listers/core/v1"
 	networkinglisters "k8s.io/client-go/listers/networking/v1"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
+	"skiff/internal/clusterinfo"
 	"skiff/internal/informers"
 	"skiff/server/reconcile"
 )
 
 const (
 	// defaultName is the name of the ServiceCIDR for the configured service range.
-	defaultName = "kubernetes"
+	defaultName = clusterinfo.DefaultServiceCIDR
 	finalizer   = "networking.k8s.io/service-cidr-finalizer"
 	// deletionGracePeriod is the time for which a deleted, apparently unused range is kept because
 	// of allocations in progress.
 	deletionGracePeriod = 10 * time.Second
 )
 
-// New returns the controller. cidrs is the configured service range, with at most one prefix per IP
-// family.
-func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, clk clock.PassiveClock, cidrs []netip.Prefix) reconcile.Controller {
+// New returns the controller. cidrs are the configured ranges of services, and pods those of pods, each
+// with at most one prefix per IP family.
+func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, clk clock.PassiveClock, cidrs, pods []netip.Prefix) reconcile.Controller {
 	sc, ip := f.ServiceCIDRs(), f.IPAddresses()
-	r := &reconciler{client: client, events: events, clock: clk, cidrs: sc.Lister(), addresses: ip.Lister()}
+	r := &reconciler{client: client, events: events, clock: clk, cidrs: sc.Lister(), addresses: ip.Lister(), nodes: f.Nodes().Lister(), services: cidrs, pods: pods}
 	for _, c := range cidrs {
 		r.want = append(r.want, c.String())
 	}
@@ -58,6 +61,11 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 					r.enqueueDeleting(enqueue)
 				}
 			}),
+			reconcile.Watch(f.Nodes().Informer(), func(old, new *corev1.Node, enqueue func(string)) {
+				if old != nil && (new == nil || !slices.Equal(old.Status.Addresses, new.Status.Addresses)) {
+					r.enqueueNotReady(enqueue)
+				}
+			}),
 		},
 	}
 }
@@ -69,6 +77,9 @@ type reconciler struct {
 	want      []string
 	cidrs     networkinglisters.ServiceCIDRLister
 	addresses networkinglisters.IPAddressLister
+	nodes     corelisters.NodeLister
+	// services and pods are the configured ranges.
+	services, pods []netip.Prefix
 }
 
 func (r *reconciler) enqueueDeleting(enqueue func(string)) {
@@ -111,15 +122,36 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 			return reconcile.Result{}, err
 		}
 	}
-	ready := metav1.Condition{Type: networkingv1.ServiceCIDRConditionReady, Status: metav1.ConditionTrue, Message: "Kubernetes Service CIDR is ready"}
 	if key == defaultName {
-		ready.Message = "Kubernetes default Service CIDR is ready"
-		if len(r.want) > 0 && !slices.Equal(c.Spec.CIDRs, r.want) {
-			r.events.Eventf(c, corev1.EventTypeWarning, "KubernetesDefaultServiceCIDRInconsistent",
-				"The default ServiceCIDR %v does not match the controller configuration %v", c.Spec.CIDRs, r.want)
-		}
+		return reconcile.Result{}, r.syncDefault(ctx, c)
+	}
+	ready, err := r.readiness(c)
+	if err != nil {
+		return reconcile.Result{}, err
+	}
+	if had := meta.FindStatusCondition(c.Status.Conditions, ready.Type); ready.Status == metav1.ConditionFalse && (had == nil || had.Message != ready.Message) {
+		r.events.Event(c, corev1.EventTypeWarning, ready.Reason, ready.Message)
 	}
 	return reconcile.Result{}, r.setCondition(ctx, c, ready)
+}
+
+// syncDefault adds a second family to the default ServiceCIDR when the configuration has gained one. Its
+// ranges cannot change otherwise.
+func (r *reconciler) syncDefault(ctx context.Context, c *networkingv1.ServiceCIDR) (err error) {
+	switch {
+	case len(r.want) == 2 && slices.Equal(c.Spec.CIDRs, r.want[:1]):
+		update := c.DeepCopy()
+		update.Spec.CIDRs = r.want
+		if c, err = r.client.NetworkingV1().ServiceCIDRs().Update(ctx, update, metav1.UpdateOptions{}); err != nil {
+			return err
+		}
+	case len(r.want) > 0 && !slices.Equal(c.Spec.CIDRs, r.want):
+		r.events.Eventf(c, corev1.EventTypeWarning, "KubernetesDefaultServiceCIDRInconsistent",
+			"The default ServiceCIDR %v does not match the controller configuration %v", c.Spec.CIDRs, r.want)
+	}
+	return r.setCondition(ctx, c, metav1.Condition{
+		Type: networkingv1.ServiceCIDRConditionReady, Status: metav1.ConditionTrue, Message: "Kubernetes default Service CIDR is ready",
+	})
 }
 
 // release removes the finalizer of a deleted range when no address depends on it.

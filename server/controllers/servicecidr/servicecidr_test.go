@@ -10,7 +10,8 @@ import (
 )
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {
-	return []reconcile.Controller{servicecidr.New(e.Client, e.Informers, e.Events, e.Clock, []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")})}, nil
+	services, pods := []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}, []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16")}
+	return []reconcile.Controller{servicecidr.New(e.Client, e.Informers, e.Events, e.Clock, services, pods)}, nil
 }
 
 func TestScripts(t *testing.T) { controllertest.Script(t, build) }

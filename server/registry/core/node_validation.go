@@ -16,6 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/authentication/user"
+	"k8s.io/apiserver/pkg/endpoints/request"
 	netutils "k8s.io/utils/net"
 	"k8s.io/utils/ptr"
 
@@ -161,7 +163,7 @@ func validateNodeUpdate(ctx context.Context, n, old *corev1.Node) field.ErrorLis
 }
 
 // validateNodeStatusUpdate checks the rules for updates of both spec and status.
-func validateNodeStatusUpdate(_ context.Context, n, old *corev1.Node) field.ErrorList {
+func validateNodeStatusUpdate(ctx context.Context, n, old *corev1.Node) field.ErrorList {
 	errs := nodeAnnotations(n.Annotations, path("metadata", "annotations"))
 	errs = append(errs, nodeResources(&n.Status)...)
 	errs = append(errs, declaredFeatures(n.Status.DeclaredFeatures, path("status", "declaredFeatures"))...)
@@ -172,7 +174,7 @@ func validateNodeStatusUpdate(_ context.Context, n, old *corev1.Node) field.Erro
 		}
 		seen[a] = true
 	}
-	errs = append(errs, validateNodeIdentity(&n.Spec, &old.Spec)...)
+	errs = append(errs, validateNodeIdentity(ctx, &n.Spec, &old.Spec)...)
 	if n.Spec.ConfigSource != nil {
 		errs = append(errs, nodeConfig(n.Spec.ConfigSource, path("spec", "configSource"), false)...)
 	}
@@ -196,11 +198,11 @@ func validateNodeStatusUpdate(_ context.Context, n, old *corev1.Node) field.Erro
 
 // validateNodeIdentity checks that the pod CIDRs and the provider ID do not change once they are
 // set.
-func validateNodeIdentity(s, old *corev1.NodeSpec) field.ErrorList {
+func validateNodeIdentity(ctx context.Context, s, old *corev1.NodeSpec) field.ErrorList {
 	const text = "node updates may not change podCIDR except from \"\" to valid"
 	var errs field.ErrorList
 	at := path("spec", "podCIDRs")
-	if len(old.PodCIDRs) > 0 {
+	if len(old.PodCIDRs) > 0 && !addsFamily(ctx, s, old) {
 		if len(old.PodCIDRs) != len(s.PodCIDRs) {
 			errs = append(errs, field.Forbidden(at, text))
 		} else {
@@ -220,6 +222,13 @@ func validateNodeIdentity(s, old *corev1.NodeSpec) field.ErrorList {
 		errs = append(errs, field.Invalid(at, nil, "field cannot be modified once set"))
 	}
 	return errs
+}
+
+// addsFamily reports whether the cluster's own controller gives a node its block of a second IP family.
+// Upstream has no such exception, so there all nodes have to be deleted and registered again.
+func addsFamily(ctx context.Context, s, old *corev1.NodeSpec) bool {
+	u, ok := request.UserFrom(ctx)
+	return ok && u.GetName() == user.KubeControllerManager && len(old.PodCIDRs) == 1 && len(s.PodCIDRs) == 2 && s.PodCIDRs[0] == old.PodCIDRs[0]
 }
 
 // nodeConfig checks a node's config source. The feature was removed, but existing objects may

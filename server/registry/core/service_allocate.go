@@ -188,7 +188,7 @@ func (a *allocator) address(ctx context.Context, r registry.Reader, s *corev1.Se
 		return "", invalidService(s, field.Invalid(path("spec", "ipFamilies"), family, "not configured on this cluster"))
 	}
 	if want == "" {
-		ip, err := pool.next(func(ip netip.Addr) (bool, error) {
+		ip, err := nextAddress(ctx, r, pool, func(ip netip.Addr) (bool, error) {
 			if _, owned := a.owners[ip]; owned {
 				return false, nil
 			}
@@ -210,7 +210,11 @@ func (a *allocator) address(ctx context.Context, r registry.Reader, s *corev1.Se
 	if err != nil {
 		return "", refuse(err)
 	}
-	if !pool.contains(ip) {
+	valid, err := isAllocatable(ctx, r, pool, ip)
+	if err != nil {
+		return "", err
+	}
+	if !valid {
 		return "", refuse(fmt.Errorf("the provided IP (%v) is not in the valid range. The range of valid IPs is %s", ip, pool.cidr))
 	}
 	if owner, owned := a.owners[ip]; owned && (owner.Namespace != s.Namespace || owner.Name != s.Name) {

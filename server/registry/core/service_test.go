@@ -32,7 +32,7 @@ func newWorld(t *testing.T, cidr string, d core.Deps) *world {
 	if d.NodePorts.Size == 0 {
 		d.NodePorts = core.PortRange{Base: 30000, Size: 4}
 	}
-	resources := append(core.Resources(d), networking.IPAddresses())
+	resources := append(core.Resources(d), networking.IPAddresses(), networking.ServiceCIDRs())
 	reg, err := registry.NewRegistry(storetest.NewMemory(t), now, resources...)
 	if err != nil {
 		t.Fatal(err)

@@ -67,6 +67,8 @@ type Host struct {
 	NodeName                        string
 	// Addr is the host's own address, of the primary family; see Addrs.
 	Addr netip.Addr
+	// Hostname, if set, is the host name that the next server or agent sees.
+	Hostname string
 	// Binary is the skiff executable that runs on the host.
 	Binary string
 

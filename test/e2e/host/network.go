@@ -72,7 +72,7 @@ func (n *Network) next() netip.Prefix {
 // attach connects a host to the network with a veth pair, and sets its addresses. If the gateway is
 // valid, it gets default routes.
 func (n *Network) attach(p *place, addr, gateway netip.Addr) error {
-	if err := n.connect(p); err != nil {
+	if err := n.connect(p, uplink); err != nil {
 		return fmt.Errorf("join %s to the network: %w", p.name, err)
 	}
 	return p.inside(func() error { return n.configure(addr, gateway) })
@@ -100,7 +100,7 @@ func (n *Network) configure(addr, gateway netip.Addr) error {
 
 // connect creates the veth pair. The network's end is named like the host's namespace. If the host
 // was connected before, the new link gets the same MAC address.
-func (n *Network) connect(p *place) error {
+func (n *Network) connect(p *place, link string) error {
 	host, err := netns.GetFromName(p.name)
 	if err != nil {
 		return fmt.Errorf("open its namespace: %w", err)
@@ -119,7 +119,7 @@ func (n *Network) connect(p *place) error {
 		}
 		err = netlink.LinkAdd(&netlink.Veth{
 			LinkAttrs: netlink.LinkAttrs{Name: p.name, MasterIndex: lan.Attrs().Index},
-			PeerName:  uplink, PeerNamespace: netlink.NsFd(int(host)), PeerHardwareAddr: hardwareAddr(p.name),
+			PeerName:  link, PeerNamespace: netlink.NsFd(int(host)), PeerHardwareAddr: hardwareAddr(p.name),
 		})
 		if err != nil {
 			return err

@@ -42,7 +42,11 @@ func (h *Host) launch(command string, args []string) {
 	}
 	defer log.Close()
 	// Use the umask of hardened boxes, which must not affect the users in containers.
-	cmd := h.Command(context.Background(), "sh", append([]string{"-c", `umask 077 && exec "$0" "$@"`, h.Binary, command}, args...)...)
+	line := append([]string{"sh", "-c", `umask 077 && exec "$0" "$@"`, h.Binary, command}, args...)
+	if h.Hostname != "" {
+		line = append([]string{"unshare", "--uts", "sh", "-c", `busybox hostname "$0" && exec "$@"`, h.Hostname}, line...)
+	}
+	cmd := h.Command(context.Background(), line[0], line[1:]...)
 	cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+notify.address)
 	cmd.Stdout, cmd.Stderr = log, log
 	// Use a separate session, so that Ctrl-C does not reach skiff. The tests stop it themselves.
