@@ -72,8 +72,9 @@ test-crash: ## kill the store 200 times, and simulate 200 power failures
 	SKIFF_CRASH_ROUNDS=200 go test ./test/crash -run 'TestKill|TestPowerCut' -v -timeout 60m
 
 .PHONY: test-vm
-test-vm: ## tests that need iSCSI or project quotas, in a virtual machine with Debian's kernel
+test-vm: ## tests that need iSCSI, project quotas or WireGuard, in a virtual machine with Debian's kernel
 	go test -count=1 -v -timeout 20m -exec '$(CURDIR)/scripts/vm' ./agent/kubelet/volume/iscsi ./agent/kubelet/localvolume/projectquota
+	go test -count=1 -v -exec '$(CURDIR)/scripts/vm' ./proxy/overlay -run TestFamiliesPass
 
 .PHONY: test-resources
 test-resources: build ## end-to-end tests with cgroup v2, swap, huge pages and NUMA nodes, in a virtual machine

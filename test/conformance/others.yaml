@@ -32,6 +32,7 @@ areas:
 leftOut:
   - {name: "needs a cloud", specs: '\[Driver: (pd\.csi\.storage\.gke\.io|azure-disk|azure-file|vsphere|cinder)\]|\[Provider:|\[Feature:(StorageProvider|NodeProblemDetector|Cluster.*Scal.*)\]|AWS KMS'}
   - {name: "needs an NFS server in the kernel", specs: '\[Driver: nfs3?\]|NFS'}
+  - {name: "needs SCTP in the kernel", specs: 'IPv6DualStack.*\[Feature:SCTPConnectivity\]'}
   - {name: "needs iSCSI", specs: '\[Driver: iscsi\]'}
   - {name: "needs special hardware or a system with SELinux", specs: 'gce-localssd|\[Feature:(SELinux|GPU|DownwardAPIHugePages)|SELinux'}
   - {name: "needs SSH", specs: '\[Disruptive\]'}

@@ -235,6 +235,9 @@ func run(server *host.Host, dir, labels string, timeout time.Duration) error {
 		"--provider", "skeleton", "--kubeconfig", server.Kubeconfig, "--kubectl-path", filepath.Join(path, "kubectl"),
 		"--e2e-output-dir", dir, "--disable-log-dump",
 	}
+	if *others { // many specs for the network skip themselves without it
+		args = append(args, "--num-nodes", "2")
+	}
 	if *strict { // upstream's own jobs retry as well
 		args = append([]string{"--flake-attempts", "2"}, args...)
 	}
