@@ -399,6 +399,9 @@ func (cp *controlPlane) start(ctx context.Context, group *errgroup.Group) error 
 	group.Go(func() error { return cp.addrs.Run(ctx, cp.addressChanged) })
 	group.Go(func() error { return cp.audit.Run(ctx) })
 	group.Go(func() error { cp.external.Run(ctx); return nil })
+	if cp.state.addsFamily {
+		group.Go(func() error { return cp.confirmFamily(ctx) })
+	}
 	if cp.backups != nil {
 		group.Go(func() error { return cp.backups.Run(ctx) })
 	}

@@ -95,7 +95,11 @@ func (c *Config) mark(dir *datadir.Dir, s *state) error {
 		m.Role = datadir.Server
 		m.Node, m.Authority, m.Store = c.NodeName, s.pki.Server.Hash(), s.store.Cluster()
 		m.Witness, m.Listen = c.Witness, netip.AddrPortFrom(c.BindAddress, uint16(c.HTTPSPort))
-		m.ClusterCIDRs, m.ServiceCIDRs = c.ClusterCIDRs, c.ServiceCIDRs
+		if s.addsFamily = len(m.ServiceCIDRs) == 1 && len(c.ServiceCIDRs) == 2; s.addsFamily {
+			m.ClusterCIDRs = c.ClusterCIDRs[:1] // see confirmFamily
+		} else {
+			m.ClusterCIDRs, m.ServiceCIDRs = c.ClusterCIDRs, c.ServiceCIDRs
+		}
 		m.ClusterDNS, m.RuntimeEndpoint = c.ClusterDNS, c.Node.ContainerRuntimeEndpoint
 		m.BackupPassphraseFile, m.Kubeconfig = c.Backup.PassphraseFile, c.WriteKubeconfig
 	})

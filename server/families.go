@@ -1,10 +1,18 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"skiff/internal/clusterinfo"
+	"skiff/internal/datadir"
 )
 
 // familiesOf names the IP families of ranges, in their order.
@@ -45,4 +53,40 @@ func (c *Config) checkSameFamilies() error {
 		return nil
 	}
 	return fmt.Errorf("service-cidr: has %s, but cluster-cidr has %s: give both the same IP families, in the same order", services, pods)
+}
+
+// confirmFamily waits until the cluster has a second family, and only then records that in the data
+// directory. The first server that leads with one decides on its ranges. If this server has others,
+// confirmFamily returns an error, and the user can still correct them.
+func (cp *controlPlane) confirmFamily(ctx context.Context) error {
+	cfg := cp.cfg
+	return wait.PollUntilContextCancel(ctx, time.Second, true, func(ctx context.Context) (bool, error) {
+		pods, services := cp.clusterRanges(ctx)
+		differs := func(flag string, has []netip.Prefix) error {
+			return fmt.Errorf("%s: another server has added an IP family with other ranges: start with --%[1]s %s", flag, joinPrefixes(has))
+		}
+		switch {
+		case len(pods) < 2 || len(services) < 2:
+			return false, nil
+		case !slices.Equal(services, cfg.ServiceCIDRs):
+			return false, differs("service-cidr", services)
+		case !clusterinfo.Extends(cfg.ClusterCIDRs[1:], pods[1:]):
+			return false, differs("cluster-cidr", pods)
+		}
+		return true, cp.state.dir.Update(func(m *datadir.Marker) { m.ClusterCIDRs, m.ServiceCIDRs = cfg.ClusterCIDRs, cfg.ServiceCIDRs })
+	})
+}
+
+// clusterRanges returns the ranges that the cluster uses, none if they cannot be read at the moment.
+func (cp *controlPlane) clusterRanges(ctx context.Context) (pods, services []netip.Prefix) {
+	cidr, err := cp.informers.ServiceCIDRs().Lister().Get(clusterinfo.DefaultServiceCIDR)
+	if err != nil || len(cidr.Spec.CIDRs) < 2 {
+		return nil, nil
+	}
+	published, err := cp.admin.CoreV1().ConfigMaps(clusterinfo.Namespace).Get(ctx, clusterinfo.Name, metav1.GetOptions{})
+	if err != nil {
+		return nil, nil
+	}
+	info, _ := clusterinfo.FromConfigMap(published) // the leader corrects an invalid one
+	return info.ClusterCIDRs, clusterinfo.RangesOf(cidr)
 }

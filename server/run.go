@@ -131,6 +131,10 @@ func listen(ctx context.Context, cfg Config) (net.Listener, error) {
 
 // state holds what the control plane is built on.
 type state struct {
+	dir *datadir.Dir
+	// addsFamily means that the configuration has an IP family that the data directory does not have yet.
+	addsFamily bool
+
 	pki   *pki.PKI
 	store datastore
 	// keys encrypt values in the store; nil on a witness.
@@ -147,7 +151,7 @@ type state struct {
 // openState opens the independent parts concurrently, because each of them waits for the disk.
 // joined describes the cluster if this server has joined one.
 func openState(ctx context.Context, cfg Config, dir *datadir.Dir, addrs *addresses, joined join.ServerJoinResponse, observer Observer) (*state, error) {
-	s := &state{network: peertls.New(func() string { return addrs.hostPort() })}
+	s := &state{dir: dir, network: peertls.New(func() string { return addrs.hostPort() })}
 	if !cfg.DisableAgent {
 		s.runtime = node.StartRuntime(cfg.nodeConfig(nil), func(took time.Duration) { observer.Step("container runtime", took) })
 	}

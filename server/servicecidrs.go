@@ -29,8 +29,8 @@ func (cp *controlPlane) followServiceCIDRs() error {
 		if !ok || c.Name != clusterinfo.DefaultServiceCIDR {
 			return
 		}
-		if has := clusterinfo.RangesOf(c); !clusterinfo.Extends(cp.cfg.ServiceCIDRs, has) {
-			slog.Warn("another server has other ranges, restart this one with the same --cluster-cidr and --service-cidr",
+		if has := clusterinfo.RangesOf(c); len(has) > len(cp.cfg.ServiceCIDRs) {
+			slog.Warn("another server has added an IP family, restart this one with the same --cluster-cidr and --service-cidr",
 				"cluster", joinPrefixes(has), "service-cidr", joinPrefixes(cp.cfg.ServiceCIDRs))
 		}
 	}

@@ -4,24 +4,52 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 )
 
 func TestForwardingKeepsRouterAdvertisements(t *testing.T) {
 	b := newBox(t)
+	b.must(SetSysctl(ipv6Settings+"default/accept_dad", "0"))
 	b.cable("eth", true)
-	b.cable("static", true)
-	b.must(SetSysctl(ipv6Settings+"static/accept_ra", "0"))
+	b.must(SetSysctl(ipv6Settings+"eth/accept_ra_from_local", "1"))
+	b.must(SetSysctl(ipv6Settings+"eth-far/accept_ra", "0"))
+	b.advertise("eth-far")
 	b.must(EnableForwarding(netip.IPv6Loopback()))
+	if links, err := defaultRoutes(netlink.FAMILY_V6); err != nil || len(links) != 1 {
+		t.Errorf("the default route is gone: %v, %v", links, err)
+	}
 	b.cable("later", true)
-	for name, want := range map[string]string{"eth/forwarding": "1", "eth/accept_ra": "2", "later/accept_ra": "2", "static/accept_ra": "0"} {
+	for name, want := range map[string]string{"eth/forwarding": "1", "eth/accept_ra": "2", "later/accept_ra": "2", "eth-far/accept_ra": "0"} {
 		if got := sysctl(ipv6Settings + name); got != want {
 			t.Errorf("%s is %q, want %s", name, got, want)
 		}
 	}
+}
+
+// advertise sends router advertisements on a link until the box has a default route.
+func (b box) advertise(name string) {
+	b.Helper()
+	link, err := netlink.LinkByName(name)
+	b.must(err)
+	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMPV6)
+	b.must(err)
+	defer unix.Close(fd)
+	b.must(unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, 255))
+	advertisement := []byte{0: 134, 6: 0x07, 7: 0x08, 15: 0} // for 1,800 s (RFC 4861, section 4.2)
+	allNodes := &unix.SockaddrInet6{Addr: netip.IPv6LinkLocalAllNodes().As16(), ZoneId: uint32(link.Attrs().Index)}
+	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); runtime.Gosched() {
+		err = unix.Sendto(fd, advertisement, 0, allNodes) // fails until the link has its address
+		if links, _ := defaultRoutes(netlink.FAMILY_V6); len(links) > 0 {
+			return
+		}
+	}
+	b.Fatalf("no default route from advertisements: %v", err)
 }
 
 func TestRangesNeedTheirFamily(t *testing.T) {

@@ -130,18 +130,35 @@ func (s *site) overlapNetwork(t *testing.T, outside *host.Host) {
 	}
 }
 
-// TestServersAddFamily restarts two servers with a second family, one after the other.
+// TestServersAddFamily restarts servers with a second family, one after the other. The last one has a
+// mistake in its ranges at first.
 func TestServersAddFamily(t *testing.T) {
 	t.Parallel()
 	lan := host.NewNetworkOf(t, host.IPv6First)
 	s := newSite(t, host.Config{Network: lan}, host.Config{Network: lan})
+	last := host.New(t, host.Config{Network: lan, NodeName: "three"})
 	s.server.Start(host.IPv6.Flags()...)
-	token, _ := createToken(s.server, "--role", "server")
-	s.agent.Start("--server", s.server.URL(), "--token", token)
-	for _, h := range []*host.Host{s.agent, s.server} {
+	for h, flags := range map[*host.Host][]string{s.agent: nil, last: {"--disable-agent"}} {
+		token, _ := createToken(s.server, "--role", "server")
+		h.Start(append(flags, "--server", s.server.URL(), "--token", token)...)
+	}
+	(&trio{}).awaitServers(t, s.server, allVote)
+	for _, h := range s.nodes() {
 		h.Stop()
 		h.Start(host.IPv6First.Flags()...)
 	}
+	last.Stop()
+	eventually(t, "the cluster has both families", func() error {
+		if r := s.server.Run("kubectl", "get", "servicecidr", "kubernetes"); !strings.Contains(r.Stdout, "10.43.0.0/16") {
+			return fmt.Errorf("%+v", r)
+		}
+		return nil
+	})
+	last.Launch("--disable-agent", "--cluster-cidr", "fd42::/48,10.24.0.0/16", "--service-cidr", "fd43::/112,10.43.0.0/16")
+	if err := last.Wait(); err == nil || !strings.Contains(last.Log(), "start with --cluster-cidr fd42::/48,10.42.0.0/16") {
+		t.Errorf("a server with another range: %v", err)
+	}
+	last.Start(append(host.IPv6First.Flags(), "--disable-agent")...)
 	s.server.Kubectl("wait", "nodes", "--all", "--for=jsonpath={.spec.podCIDRs[1]}", "--timeout=60s")
 	s.deploy(t)
 	s.hasFamilies(t, host.IPv6First)
