@@ -41,6 +41,9 @@ type Config struct {
 	// OnMTU is called with the initial MTU of the pods' links, and whenever the MTU changes. It may
 	// be nil.
 	OnMTU func(int)
+	// OnNarrower is called when the MTU of the node's uplink has shrunk. Open connections still have
+	// the old segment size then, and hang if the network drops ICMP. It may be nil.
+	OnNarrower func()
 	// OnProblem is called with a one-line description of each new problem of the pod network.
 	// Problems are also logged. It may be nil.
 	OnProblem func(string)
@@ -65,8 +68,9 @@ type Overlay struct {
 	kernel   Kernel
 	have     State // nil if unknown
 	underlay Underlay
-	mtu      int
-	problems []string
+	// mtu is the MTU of the pods, and uplinkMTU that of the link with the node's address.
+	mtu, uplinkMTU int
+	problems       []string
 	// logLimiter limits the rate of log messages, because other nodes can cause them at will.
 	logLimiter flowcontrol.PassiveRateLimiter
 	// publicKey is this node's public WireGuard key. published holds the endpoints of other nodes
@@ -183,6 +187,7 @@ func (o *Overlay) sync(ctx context.Context) error {
 	if o.mode != None && !self.isComplete() {
 		return unable // not known yet, or removed; leave the tables as they are
 	}
+	o.noteUplink(self)
 	var problems []string
 	mtu, err := o.underlay.mtu(o.mode, self, o.cfg.MTU)
 	if err != nil {

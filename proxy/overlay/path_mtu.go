@@ -21,6 +21,18 @@ func (m Mode) usualMTU(n Node) int {
 	return defaultMTU - m.overhead(len(n.Addresses) > 0 && n.Addresses[0].Is6())
 }
 
+// noteUplink calls OnNarrower if the uplink's MTU has shrunk since the last call.
+func (o *Overlay) noteUplink(self Node) {
+	l, ok := o.underlay.uplink(self.Addresses)
+	if !ok {
+		return
+	}
+	if l.MTU < o.uplinkMTU && o.cfg.OnNarrower != nil {
+		o.cfg.OnNarrower()
+	}
+	o.uplinkMTU = l.MTU
+}
+
 // publishMTU updates this node's MTUAnnotation.
 func (o *Overlay) publishMTU(ctx context.Context, self Node) error {
 	mtu := o.mtu
