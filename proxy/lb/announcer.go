@@ -2,7 +2,6 @@ package lb
 
 import (
 	"errors"
-	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
@@ -19,6 +18,8 @@ type announcer struct {
 	// changed receives a value when the box's interfaces change, and taken is called after a takeover.
 	changed chan<- struct{}
 	taken   func(netip.Addr)
+	// skipped is called once for an address that this node cannot announce.
+	skipped func(a netip.Addr, why string)
 
 	// resumed means that what an earlier process has left was taken over.
 	resumed bool
@@ -27,7 +28,7 @@ type announcer struct {
 	// subscription exists while there are addresses.
 	subscription *socket
 	notifying    sync.WaitGroup
-	// warned are the addresses for which the log says why they are not announced.
+	// warned are the addresses for which skipped was called.
 	warned map[netip.Addr]bool
 
 	mu    sync.Mutex
@@ -49,7 +50,9 @@ func (an *announcer) sync(wanted map[netip.Addr]bool, v view) error {
 	}
 	var errs []error
 	if !slices.Equal(addresses, an.guarded) {
-		if errs = append(errs, setGuard(an.guarded, addresses)); errs[0] == nil {
+		if err := setGuard(an.guarded, addresses); err != nil {
+			errs = append(errs, err)
+		} else {
 			an.guarded = addresses
 		}
 	}
@@ -121,21 +124,21 @@ func (an *announcer) locate(wanted map[netip.Addr]bool) (addresses []netip.Addr,
 		return nil, nil, err
 	}
 	warned := map[netip.Addr]bool{}
-	warn := func(a netip.Addr, message string) {
+	warn := func(a netip.Addr, why string) {
 		if warned[a] = true; !an.warned[a] {
-			slog.Warn(message, "address", a)
+			an.skipped(a, why)
 		}
 	}
 	for _, a := range slices.SortedFunc(maps.Keys(wanted), netip.Addr.Compare) {
 		if n.own[a] { // the guard would cut the box off
-			warn(a, "the address of a load balancer belongs to this box; remove it from its pool")
+			warn(a, "the box has this address itself; remove it from its pool")
 		} else {
 			addresses = append(addresses, a)
 		}
 	}
 	onLinks, elsewhere, err := n.byInterface(addresses)
 	for _, a := range elsewhere {
-		warn(a, "not announcing the address of a load balancer, because it is in no network of this box")
+		warn(a, "it is in no network of the box")
 	}
 	an.warned = warned
 	return addresses, onLinks, err

@@ -87,7 +87,9 @@ func (b *box) inside(f func() error) {
 }
 
 func (b *box) start() {
-	b.announcer = &announcer{self: idOf(b.mac.String()), changed: make(chan struct{}), taken: func(netip.Addr) {}, links: map[iface]*link{}}
+	b.announcer = &announcer{
+		self: idOf(b.mac.String()), changed: make(chan struct{}), taken: func(netip.Addr) {}, skipped: func(netip.Addr, string) {}, links: map[iface]*link{},
+	}
 }
 
 func (b *box) offer(eligible bool) {
@@ -199,10 +201,12 @@ func TestForeignAddresses(t *testing.T) {
 	netnstest.Enter(t)
 	must(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "lan"}}))
 	b, far := newBox(t, setUp(t, "lan"), 1), netip.MustParseAddr("198.51.100.1")
+	skipped := 0
+	b.skipped = func(netip.Addr, string) { skipped++ }
 	b.inside(func() error {
 		return b.sync(map[netip.Addr]bool{netip.MustParseAddr("192.0.2.1"): true, far: true}, view{})
 	})
-	if len(b.links) > 0 || !slices.Equal(b.guarded, []netip.Addr{far}) {
-		t.Errorf("there are %d links, and %v are guarded", len(b.links), b.guarded)
+	if skipped != 2 || len(b.links) > 0 || !slices.Equal(b.guarded, []netip.Addr{far}) {
+		t.Errorf("%d addresses are skipped, there are %d links, and %v are guarded", skipped, len(b.links), b.guarded)
 	}
 }

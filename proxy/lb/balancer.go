@@ -98,6 +98,7 @@ func (b *Balancer) Prepare(ctx context.Context) error {
 // node.
 func (b *Balancer) Run(ctx context.Context) {
 	defer b.stop()
+	b.announcer.skipped = func(a netip.Addr, why string) { b.reporter.skipped(ctx, a, why, b.users[a]) }
 	var failure error
 	for changed := true; ; {
 		needed, err := b.sync(ctx, changed || failure != nil)

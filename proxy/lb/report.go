@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
@@ -76,16 +77,30 @@ func (r *reporter) takeover(ctx context.Context, a netip.Addr, services []*corev
 		return
 	}
 	slog.Info("announcing the address of a load balancer", "address", a)
+	r.record(ctx, services, fmt.Sprintf("%x", time.Now().UnixNano()), corev1.EventTypeNormal, "AddressAnnounced", fmt.Sprintf("node %s announces %s", r.node, a))
+}
+
+// skipped logs why this node does not announce an address. Its event has the same name on all nodes, so
+// only that of the first one is stored.
+func (r *reporter) skipped(ctx context.Context, a netip.Addr, why string, services []*corev1.Service) {
+	slog.Warn("not announcing the address of a load balancer: "+why, "address", a)
+	if r.limit.Allow() {
+		r.record(ctx, services, fmt.Sprintf("%x", a.AsSlice()), corev1.EventTypeWarning, "AddressNotAnnounced", fmt.Sprintf("node %s does not announce %s: %s", r.node, a, why))
+	}
+}
+
+// record records an event for each service. Its name is that of the service with a suffix.
+func (r *reporter) record(ctx context.Context, services []*corev1.Service, suffix, kind, reason, message string) {
 	now := metav1.Now()
 	r.start(ctx, func(ctx context.Context) error {
 		for _, svc := range services {
 			_, err := r.client.CoreV1().Events(svc.Namespace).Create(ctx, &corev1.Event{
-				ObjectMeta:     metav1.ObjectMeta{Name: fmt.Sprintf("%s.%x", svc.Name, now.UnixNano())},
+				ObjectMeta:     metav1.ObjectMeta{Name: fmt.Sprintf("%s.%.8s.%s", svc.Name, svc.UID, suffix)},
 				InvolvedObject: corev1.ObjectReference{APIVersion: "v1", Kind: "Service", Namespace: svc.Namespace, Name: svc.Name, UID: svc.UID},
-				Type:           corev1.EventTypeNormal, Reason: "AddressAnnounced", Message: fmt.Sprintf("node %s announces %s", r.node, a),
+				Type:           kind, Reason: reason, Message: message,
 				Source: corev1.EventSource{Component: "service-lb", Host: r.node}, FirstTimestamp: now, LastTimestamp: now, Count: 1,
 			}, metav1.CreateOptions{})
-			if err != nil {
+			if err != nil && !apierrors.IsAlreadyExists(err) {
 				return err
 			}
 		}

@@ -77,6 +77,11 @@ func BenchmarkAddressFailover(b *testing.B) {
 		}
 	}
 	b.Run("busy", o.busy)
+	b.Run("idle", o.idle)
+	o.server.Kubectl("annotate", "service", "web", "skiff.io/load-balancer-pool=nodes")
+	b.Run("idle-node-addresses", o.idle)
+	o.server.Kubectl("delete", "service", "web")
+	b.Run("idle-without", o.idle)
 }
 
 func newOwners(b *testing.B) *owners {
@@ -187,5 +192,17 @@ func (o *owners) busy(b *testing.B) {
 		})
 	}
 	b.ReportMetric(float64(moves), "moves")
+	b.ReportMetric(0, "ns/op")
+}
+
+// idle measures the CPU time of both nodes together, for two seconds a round.
+func (o *owners) idle(b *testing.B) {
+	used := func() time.Duration { return processorTime(b, o.server.PID()) + processorTime(b, o.agent.PID()) }
+	time.Sleep(3 * time.Second) // until the last change has been handled
+	before := used()
+	for b.Loop() {
+		time.Sleep(2 * time.Second)
+	}
+	b.ReportMetric(100*float64(used()-before)/float64(b.Elapsed()), "cpu-%")
 	b.ReportMetric(0, "ns/op")
 }

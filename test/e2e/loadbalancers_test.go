@@ -19,7 +19,7 @@ type balanced struct {
 }
 
 var (
-	balancedFlags = append(host.DualStack.Flags(), "--load-balancer-pool", "192.0.2.240/28,2001:db8::f0/124")
+	balancedFlags = append(host.DualStack.Flags(), "--load-balancer-pool", "192.0.2.240/28,2001:db8::f0/124,far=198.51.100.1")
 	// pooled are the addresses of the service with that name.
 	pooled = []string{"192.0.2.240", "2001:db8::f0"}
 )
@@ -96,6 +96,7 @@ func (b *balanced) poolAddresses(t *testing.T) {
 		b.inPod(t, b.pods(t)[0], "both "+at(a, 80))
 	}
 	b.onHost(t, b.client, "answers ^sshd probe ask http 192.0.2.250:80")
+	b.shows(t, "events --field-selector=reason=AddressNotAnnounced", ".items[*].involvedObject.name", "far")
 	eventually(t, "an event names the owner", func() error {
 		if got := b.server.Kubectl("events", "--for", "service/program"); !strings.Contains(got, "node two announces 192.0.2.250") {
 			return fmt.Errorf("%s", got)

@@ -19,6 +19,9 @@ var (
 	sharingAnnotations = []string{"skiff.io/load-balancer-sharing-key", "metallb.io/allow-shared-ip", "metallb.universe.tf/allow-shared-ip"}
 )
 
+// maxPorts limits the work of the nodes for one service, which grows faster than the number of its ports.
+const maxPorts = 1000
+
 // request is what a service asks for.
 type request struct {
 	// pool is the name of a pool, or nodesPool.
@@ -40,6 +43,9 @@ func annotation(svc *corev1.Service, keys []string) string {
 
 // requestOf reads a service's request. The error is meant for the owner of the service.
 func requestOf(svc *corev1.Service, pools Pools) (r request, err error) {
+	if len(svc.Spec.Ports) > maxPorts {
+		return request{}, fmt.Errorf("a load balancer can have at most %d ports", maxPorts)
+	}
 	r = request{pool: annotation(svc, poolAnnotations), sharingKey: annotation(svc, sharingAnnotations)}
 	if r.pool != "" && r.pool != nodesPool && !pools.has(r.pool) {
 		return request{}, fmt.Errorf("there is no pool %.63q", r.pool)

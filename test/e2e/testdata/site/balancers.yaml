@@ -38,6 +38,17 @@ spec:
   ports:
     - {port: 80, targetPort: 8080, protocol: UDP}
 ---
+# Its address is in no network of the nodes.
+apiVersion: v1
+kind: Service
+metadata:
+  name: far
+  annotations: {skiff.io/load-balancer-pool: far}
+spec:
+  type: LoadBalancer
+  ports:
+    - {port: 80}
+---
 # Its endpoint is a program on the agent's box.
 apiVersion: v1
 kind: Service
