@@ -164,7 +164,8 @@ func newCluster(t *testing.T) *host.Host {
 			t.Fatalf("give the node its own directory for CDI: %+v", r)
 		}
 	}
-	flags := f.Flags()
+	// Specs for load balancers that run at once use the same ports, so they need addresses of their own.
+	flags := append(f.Flags(), "--load-balancer-pool", "192.0.2.224/27,2001:db8::e0/123")
 	if *others { // some specs for DRA use these versions without checking that they are on
 		flags = append(flags, "--runtime-config", "resource.k8s.io/v1beta1=true,resource.k8s.io/v1beta2=true")
 	}
