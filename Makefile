@@ -182,7 +182,7 @@ bench-proxy: build ## compare services with kube-proxy in nftables mode, for doc
 	go test -run XXX -bench Proxies -benchtime 1x -timeout 20m ./test/bench
 
 .PHONY: bench-failover
-bench-failover: build ## measure how fast the address of a load balancer moves to another node, for docs/load-balancers.md; needs root, takes 5 minutes
+bench-failover: build ## measure how fast the address of a load balancer moves to another node, for docs/load-balancers.md; needs root, takes 6 minutes
 	go test -run XXX -bench AddressFailover -benchtime $(or $(COUNT),10)x -timeout 30m ./test/bench
 
 .PHONY: footprint

@@ -161,7 +161,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		kubernetesservice.New(d.Client, d.Informers, d.APIServer),
 		clusterinfopublisher.New(d.Client, d.ClusterInfo),
 		kubedns.New(d.Client, d.Informers, d.ClusterDNS),
-		servicecidr.New(d.Client, d.Informers, ev("service-cidrs-controller"), d.Clock, d.ServiceCIDRs, d.NodeIPAM.ClusterCIDRs),
+		servicecidr.New(d.Client, d.Informers, ev("service-cidrs-controller"), d.Clock, d.ServiceCIDRs, d.NodeIPAM.ClusterCIDRs, d.LoadBalancer.Pools.Overlaps),
 		serviceaccount.New(d.Client, d.Informers),
 		serviceaccounttoken.New(d.Client, d.Informers, serviceaccounttoken.Config{Sign: d.SignToken, IsPermanent: d.IsTokenPermanent, CA: d.RootCA}),
 		rootcacertpublisher.New(d.Client, d.Informers, d.RootCA),

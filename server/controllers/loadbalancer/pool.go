@@ -119,6 +119,11 @@ func (r Range) avoids(a netip.Addr) bool {
 	return r.First != r.Last && [8]byte(bytes[8:]) == [8]byte{}
 }
 
+// Overlaps reports whether any pool has an address in a prefix.
+func (p Pools) Overlaps(prefix netip.Prefix) bool {
+	return slices.ContainsFunc(p, rangeOf(prefix).overlaps)
+}
+
 // of returns the name of the pool that has an address, "" if there is none.
 func (p Pools) of(a netip.Addr) string {
 	for _, r := range p {

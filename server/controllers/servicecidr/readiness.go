@@ -34,6 +34,9 @@ func (r *reconciler) readiness(c *networkingv1.ServiceCIDR) (metav1.Condition, e
 		if i := slices.IndexFunc(r.pods, p.Overlaps); i >= 0 {
 			return notReady(reasonOverlap, "%s overlaps the pods' range %s; choose another range", p, r.pods[i])
 		}
+		if r.inPool(p) {
+			return notReady(reasonOverlap, "%s overlaps a pool of --load-balancer-pool; choose another range", p)
+		}
 	}
 	// Nodes report their own addresses, so they must not be able to withdraw a range that is in use.
 	if !meta.IsStatusConditionTrue(c.Status.Conditions, networkingv1.ServiceCIDRConditionReady) {

@@ -36,10 +36,10 @@ const (
 )
 
 // New returns the controller. cidrs are the configured ranges of services, and pods those of pods, each
-// with at most one prefix per IP family.
-func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, clk clock.PassiveClock, cidrs, pods []netip.Prefix) reconcile.Controller {
+// with at most one prefix per IP family. inPool reports whether a range overlaps a pool of load balancers.
+func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, clk clock.PassiveClock, cidrs, pods []netip.Prefix, inPool func(netip.Prefix) bool) reconcile.Controller {
 	sc, ip := f.ServiceCIDRs(), f.IPAddresses()
-	r := &reconciler{client: client, events: events, clock: clk, cidrs: sc.Lister(), addresses: ip.Lister(), nodes: f.Nodes().Lister(), services: cidrs, pods: pods}
+	r := &reconciler{client: client, events: events, clock: clk, cidrs: sc.Lister(), addresses: ip.Lister(), nodes: f.Nodes().Lister(), services: cidrs, pods: pods, inPool: inPool}
 	for _, c := range cidrs {
 		r.want = append(r.want, c.String())
 	}
@@ -80,6 +80,7 @@ type reconciler struct {
 	nodes     corelisters.NodeLister
 	// services and pods are the configured ranges.
 	services, pods []netip.Prefix
+	inPool         func(netip.Prefix) bool
 }
 
 func (r *reconciler) enqueueDeleting(enqueue func(string)) {
