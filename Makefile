@@ -112,6 +112,10 @@ test-apps: build ## run real applications from the manifests of their charts: al
 test-ecosystem: build ## build and run real operators and tools: all in docs/compatibility.md, or SOFTWARE='helm operator'; needs root
 	SKIFF_ECOSYSTEM='$(or $(SOFTWARE),all)' go test ./test/ecosystem -count=1 -v -parallel 2 -timeout 3h
 
+.PHONY: test-gateway
+test-gateway: build ## run the conformance suite of Gateway API, or only TEST=HTTPRouteMatching; needs root
+	SKIFF_GATEWAY_CONFORMANCE=$(or $(TEST),all) go test ./test/e2e -count=1 -run TestGatewayConformance -v -timeout 1h
+
 .PHONY: fuzz
 fuzz: ## run each fuzz test for a minute
 	@grep -rl '^func Fuzz' --include='*_test.go' . | while read -r f; do \
@@ -180,6 +184,15 @@ bench-proxy: build ## compare services with kube-proxy in nftables mode, for doc
 	@scripts/deps --peers
 	@scripts/peers kube-proxy
 	go test -run XXX -bench Proxies -benchtime 1x -timeout 20m ./test/bench
+
+.PHONY: bench-policies
+bench-policies: build ## measure what network policies cost packets, and how soon they apply, for docs/network-policies.md; needs root
+	go test -run XXX -bench Policies -benchtime 1x -timeout 20m ./test/bench
+
+.PHONY: bench-ingress
+bench-ingress: build ## compare the ingress proxy with nginx, Caddy and the Traefik in PATH, for docs/adr/0040; needs root, takes 3 minutes
+	@scripts/deps --proxies
+	go test -run XXX -bench Ingress -benchtime 1x -timeout 20m ./test/bench
 
 .PHONY: bench-failover
 bench-failover: build ## measure how fast the address of a load balancer moves to another node, for docs/load-balancers.md; needs root, takes 6 minutes

@@ -166,6 +166,7 @@ func (a *Agent) wire() (err error) {
 	}
 	a.informers = a.store.Factory(client, a.cfg.NodeName)
 	cfg := a.cfg.nodeConfig(ips, a.info)
+	cfg.Saved = a.store
 	cfg.Proxy.DNSConfig = a.informers.ConfigMaps().Informer() // holds only the ConfigMaps that the store watches
 	a.node, err = node.New(cfg, kubelet.Deps{
 		Client:      client,

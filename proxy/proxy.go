@@ -229,7 +229,9 @@ func AcceptDirectConnections() error { return nft.AcceptDirectConnections() }
 
 // Remove removes everything that a Proxy has created on this box: rules, addresses and routes.
 func Remove(clusterDNS []netip.Addr) error {
-	return errors.Join(lb.Remove(), nft.Delete(), firewall.Remove(), loopback.Remove(clusterDNS), hostnet.RemoveServerRoutes(), hostnet.PreferMainTable(nil))
+	return errors.Join(
+		lb.Remove(), nft.Delete(), nft.DeletePolicies(), firewall.Remove(), loopback.Remove(clusterDNS), hostnet.RemoveServerRoutes(), hostnet.PreferMainTable(nil),
+	)
 }
 
 const (

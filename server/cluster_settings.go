@@ -146,6 +146,9 @@ type setting struct {
 func (c *Config) common() []setting {
 	return []setting{
 		{[]string{"load-balancer-pool"}, &c.LoadBalancerPools},
+		{[]string{"enable"}, &c.Enable},
+		{[]string{"ingress-trusted-proxies"}, &c.Ingress.TrustedProxies},
+		{[]string{"acme-email", "acme-server", "acme-ca-file", "acme-dns-webhook"}, &c.Ingress.ACME},
 		{[]string{"anonymous-auth"}, &c.Authentication.Anonymous},
 		{[]string{"authentication-config"}, &c.Authentication.Text},
 		{[]string{

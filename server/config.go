@@ -19,6 +19,8 @@ import (
 	"skiff/server/authn"
 	"skiff/server/authz"
 	"skiff/server/backup"
+	"skiff/server/controllers/definitions"
+	"skiff/server/controllers/ingress"
 	"skiff/server/controllers/loadbalancer"
 	"skiff/server/encryption"
 	"skiff/server/join"
@@ -93,6 +95,10 @@ type Config struct {
 	DisableAgent bool
 	// Disable lists the Parts that are not started.
 	Disable []string
+	// Enable lists the OptionalAPIs to install.
+	Enable []string
+	// Ingress configures the built-in ingress proxy.
+	Ingress ingress.Options
 
 	// Node configures this server's node. The node's API uses the TLS options in API.
 	Node node.Options
@@ -122,7 +128,10 @@ func ReservedLabel(key string) bool {
 }
 
 // Parts lists the valid values of Disable. Disabling controllers also disables manifests.
-var Parts = []string{"dns", "proxy", "scheduler", "controllers", "manifests", "local-storage", "servicelb"}
+var Parts = []string{"dns", "proxy", "scheduler", "controllers", "manifests", "local-storage", "servicelb", "network-policy", "ingress"}
+
+// OptionalAPIs lists the valid values of Enable.
+var OptionalAPIs = definitions.APIs
 
 // Validate fills in defaults and returns all mistakes, one per line.
 func (c *Config) Validate() error {
@@ -161,11 +170,8 @@ func (c *Config) Validate() error {
 	errs = append(errs, c.Authorization.Validate()...)
 	errs = append(errs, c.Admission.validate()...)
 	errs = append(errs, c.API.validate()...)
-	for _, part := range c.Disable {
-		if !slices.Contains(Parts, part) {
-			bad("disable: unknown component %q, use %s", part, strings.Join(Parts, ", "))
-		}
-	}
+	errs = append(errs, c.Ingress.ACME.Validate()...)
+	errs = append(errs, c.validateParts()...)
 	for _, san := range c.TLSSANs {
 		if _, err := netip.ParseAddr(san); err == nil {
 			continue
@@ -224,6 +230,27 @@ func (c *Config) validateNetwork() (errs []error) {
 	errs = append(errs, c.completeClusterDNS()...)
 	if msgs := validation.IsDNS1123Subdomain(c.ClusterDomain); len(msgs) > 0 {
 		bad("cluster-domain: %q is not a domain: %s", c.ClusterDomain, msgs[0])
+	}
+	return errs
+}
+
+func (c *Config) validateParts() (errs []error) {
+	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	for _, part := range c.Disable {
+		if !slices.Contains(Parts, part) {
+			bad("disable: unknown component %q, use %s", part, strings.Join(Parts, ", "))
+		}
+	}
+	for _, api := range c.Enable {
+		if !slices.Contains(OptionalAPIs, api) {
+			bad("enable: unknown API %q, use %s", api, strings.Join(OptionalAPIs, ", "))
+		}
+	}
+	if slices.Contains(c.Enable, "admin-network-policy") && c.Disabled("network-policy") {
+		bad("enable: admin-network-policy has no effect with --disable network-policy, remove one of the settings")
+	}
+	if c.Disabled("ingress") && (slices.Contains(c.Enable, "gateway-api") || c.Ingress.ACME.Email != "") {
+		bad("disable: without ingress, acme-email and --enable gateway-api have no effect, remove them")
 	}
 	return errs
 }

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
@@ -24,6 +25,7 @@ import (
 	"skiff/internal/apiclient"
 	"skiff/internal/clusterinfo"
 	"skiff/internal/informers"
+	"skiff/internal/networkpolicy"
 	"skiff/internal/pki"
 	"skiff/internal/tunnelproto"
 	"skiff/server/adminapi"
@@ -44,6 +46,7 @@ import (
 	"skiff/server/encryption"
 	"skiff/server/join"
 	"skiff/server/membership"
+	"skiff/server/networkpolicyfeed"
 	"skiff/server/nodeconn"
 	"skiff/server/openapi"
 	"skiff/server/peertls"
@@ -72,6 +75,8 @@ type controlPlane struct {
 	crds  *crd.Manager
 	audit *audit.Log // nil if disabled
 	admin kubernetes.Interface
+	// custom is like admin, for custom resources.
+	custom dynamic.Interface
 	// bootstrapUser writes the objects that the start depends on. Webhooks, policies and quotas do
 	// not apply to its requests.
 	bootstrapUser user.Info
@@ -113,6 +118,8 @@ type controlPlane struct {
 	// aggregator connects to the servers that apiServices register.
 	aggregator  *aggregator.Aggregator
 	apiServices *apiservices.Client
+	// policyFeed serves the network policies to nodes.
+	policyFeed *networkpolicyfeed.Feed
 	// dnsConfig watches the user's DNS configuration, nil if there is no DNS.
 	dnsConfig cache.SharedIndexInformer
 	// nodeReady is closed when the node has become Ready since this start.
@@ -139,6 +146,9 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 	own := apiclient.AsProgram("kube-apiserver", apiclient.InProcess(handler, as("system:apiserver", user.SystemPrivilegedGroup)))
 	if cp.admin, err = kubernetes.NewForConfig(own); err != nil {
 		return nil, fmt.Errorf("create the in-process client: %w", err)
+	}
+	if cp.custom, err = dynamic.NewForConfig(own); err != nil {
+		return nil, err
 	}
 	if cp.apiServices, err = apiservices.New(own); err != nil {
 		return nil, err
@@ -205,6 +215,7 @@ func (cp *controlPlane) makeAPI() error {
 		return err
 	}
 	cp.crds = cp.customResources()
+	cp.policyFeed = cp.networkPolicyFeed()
 	cp.api, err = api.New(api.Config{
 		Store:         cp.state.keys.Store(),
 		Installer:     cp.crds,
@@ -262,6 +273,7 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		join.ServersPath:      join.ServerJoinHandler(join.ServerJoinConfig{Tokens: servers, Agents: agents, Common: cp.common, Admit: cp.admission().Admit}),
 		join.ServerTokensPath: servers.Admin(authority.Hash),
 		tunnelproto.Path:      cp.tunnels,
+		networkpolicy.Path:    cp.policyFeed,
 		clusterinfo.LeavePath: adminapi.Handler(cp.nodeKeys.Leave),
 
 		membership.Path:            &membership.Members{Store: cp.state.store, Self: cp.cfg.NodeName, Removed: cp.memberRemoved},
@@ -299,6 +311,7 @@ func (cp *controlPlane) admissionChain(rights authorizer.UnconditionalAuthorizer
 		Informers: cp.informers, Client: cp.admin, Authorizer: rights, Tolerations: cp.cfg.NodeLoss.tolerations(),
 		ExternalIPs: cp.cfg.ExternalIPCIDRs, Options: cp.cfg.Admission.options, Starter: cp.bootstrapUser, WebhookMetrics: cp.webhooks,
 		Params: cp.policyParams, PolicyMetrics: cp.policies, ServiceLB: !cp.cfg.loadBalancer().Disabled,
+		NetworkPolicies: !cp.cfg.Disabled("network-policy"),
 		Services: &nodeconn.ServiceDialer{
 			Services: cp.informers.Services().Lister(), Endpoints: cp.informers.EndpointSlices().Lister(), Nodes: cp.nodes,
 		},
@@ -396,6 +409,7 @@ func (cp *controlPlane) start(ctx context.Context, group *errgroup.Group) error 
 	group.Go(func() error { return cp.caRotation.Run(ctx) })
 	group.Go(func() error { cp.state.keys.Run(ctx); return nil })
 	group.Go(func() error { cp.crds.Run(ctx); return nil })
+	group.Go(func() error { return cp.policyFeed.Run(ctx) })
 	group.Go(func() error { return cp.addrs.Run(ctx, cp.addressChanged) })
 	group.Go(func() error { return cp.audit.Run(ctx) })
 	group.Go(func() error { cp.external.Run(ctx); return nil })

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apiserver/pkg/authentication/user"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
 	"k8s.io/utils/clock"
@@ -133,12 +134,17 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 	if err != nil {
 		return nil, err
 	}
+	custom, err := dynamic.NewForConfig(manager)
+	if err != nil {
+		return nil, err
+	}
 	var localVolumes localvolume.Nodes
 	if !cfg.Disabled("local-storage") {
 		localVolumes = l.nodes
 	}
 	list, err := controllers.All(controllers.Deps{
-		LocalVolumes: localVolumes, CustomResources: usage,
+		LocalVolumes: localVolumes, CustomResources: usage, Dynamic: custom, Definitions: l.crds,
+		OptionalAPIs: cfg.Enable, Ingress: cfg.Ingress, DisableIngress: cfg.Disabled("ingress"),
 		Client: clientset, Metadata: meta, Informers: l.informers, StartInformers: startInformers, Events: l.events, Clock: clock.RealClock{}, Logger: slog.Default(),
 		RootCA:           l.state.pki.Server.PEM,
 		SignToken:        l.issuer.IssueLegacy,

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"skiff/proxy/lb"
 	"skiff/server/controllers/loadbalancer"
 )
 
@@ -30,6 +31,11 @@ func (c *Config) validatePools() (errs []error) {
 				if r.Overlaps(p) {
 					bad("%s and the %s %s overlap, choose ranges that do not", r, key, p)
 				}
+			}
+		}
+		for _, router := range lb.Routers() {
+			if r.Overlaps(netip.PrefixFrom(router, router.BitLen())) {
+				bad("%s contains the router %s, choose addresses that nothing else uses", r, router)
 			}
 		}
 		check("cluster-cidr", c.ClusterCIDRs)

@@ -57,3 +57,6 @@ func (e *events) nodeStatus(reason string) {
 func (e *events) node(kind, reason, message string) {
 	e.recorder.Event(e.ref.Load(), kind, reason, message)
 }
+
+// Recorder returns the recorder of the kubelet's events, for other components of its node.
+func (k *Kubelet) Recorder() record.EventRecorder { return k.events.recorder }

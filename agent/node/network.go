@@ -128,12 +128,21 @@ func (n *Node) annotate(ctx context.Context, key string, value any) error {
 
 // tellProblem records an event on the Node when pods on other nodes cannot be reached.
 func (n *Node) tellProblem(text string) {
-	if n.deps.Recorder == nil {
-		return
-	}
 	name := n.cfg.Kubelet.NodeName
-	n.deps.Recorder.Event(&corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: name, UID: types.UID(name)},
-		corev1.EventTypeWarning, "NetworkNotReady", text)
+	n.warn(&corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: name, UID: types.UID(name)}, "NetworkNotReady", text)
+}
+
+// warn records an event. An agent uses the recorder of its kubelet, and drops events until that exists.
+func (n *Node) warn(o *corev1.ObjectReference, reason, message string) {
+	recorder := n.deps.Recorder
+	n.mu.Lock()
+	if n.kubelet != nil {
+		recorder = n.kubelet.Recorder()
+	}
+	n.mu.Unlock()
+	if recorder != nil {
+		recorder.Event(o, corev1.EventTypeWarning, reason, message)
+	}
 }
 
 // network is the configuration file of the built-in CNI plugin.

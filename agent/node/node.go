@@ -31,6 +31,8 @@ import (
 	"skiff/internal/informers"
 	"skiff/internal/userlimit"
 	"skiff/proxy"
+	"skiff/proxy/ingress"
+	"skiff/proxy/netpol"
 	"skiff/proxy/overlay"
 	"skiff/runtime/cni"
 	"skiff/runtime/containerd"
@@ -60,7 +62,9 @@ type Config struct {
 	MTU     int
 	// ReservedPorts is the result of the function ReservedPorts for the cluster.
 	ReservedPorts []corev1.ContainerPort
-	Logger        *slog.Logger
+	// Saved is nil on a server, which does not depend on another box.
+	Saved  Saved
+	Logger *slog.Logger
 }
 
 // Runtime is a node's container runtime.
@@ -119,6 +123,9 @@ type Node struct {
 	cfg   Config
 	deps  kubelet.Deps
 	proxy *proxy.Proxy
+	// policies and ingress do nothing until the cluster has objects for them.
+	policies *netpol.Enforcer
+	ingress  *ingress.Proxy
 	// overlay carries traffic between nodes. network configures this node's pods.
 	overlay *overlay.Overlay
 	network *network
@@ -139,6 +146,7 @@ func New(cfg Config, deps kubelet.Deps, factory informers.Factory) (*Node, error
 	cfg.Kubelet.ReservedPorts, cfg.Proxy.ReservedPorts = cfg.ReservedPorts, cfg.ReservedPorts
 	cfg.Proxy.Client = deps.Client
 	n := &Node{cfg: cfg, deps: deps, ips: cfg.Kubelet.NodeIPs, lease: cfg.Kubelet.LeaseDuration}
+	n.policies, n.ingress = n.newEnforcer(factory), n.newIngress(factory)
 	err := n.makeOverlay(factory)
 	if err != nil || cfg.DisableProxy {
 		return n, err
@@ -150,7 +158,7 @@ func New(cfg Config, deps kubelet.Deps, factory informers.Factory) (*Node, error
 // Collectors returns the metrics of the proxy, DNS and this process's API clients. The kubelet
 // serves them with its own.
 func (n *Node) Collectors() []prometheus.Collector {
-	list := []prometheus.Collector{apiclient.Metrics()}
+	list := []prometheus.Collector{apiclient.Metrics(), n.policies, n.ingress}
 	if n.proxy != nil {
 		list = append(list, n.proxy.Collectors()...)
 	}
@@ -163,7 +171,7 @@ func (n *Node) newKubelet(rt *Runtime, imagesChanged <-chan struct{}, onReady fu
 	cfg, deps, in := n.cfg.Kubelet, n.deps, instance.Of(n.cfg.DataDir)
 	deps.OnReady = onReady
 	cfg.Cgroup = cgroup.Config{Name: filepath.Base(in.CgroupParent())}
-	deps.Runtime, deps.Images, deps.Logger = rt.Runtime, rt.Images, n.cfg.Logger
+	deps.Runtime, deps.Images, deps.Logger = policyRuntime{rt.Runtime, n.policies}, rt.Images, n.cfg.Logger
 	deps.Collectors = n.Collectors()
 	if cfg.Options.SeccompDefault && !containerd.Seccomp() {
 		n.cfg.Logger.Warn("the kernel does not support seccomp, containers run without seccomp profiles")
@@ -239,6 +247,7 @@ func (n *Node) Run(ctx context.Context, open func() (*Runtime, error), ready fun
 		}
 	}
 	group.Go(func() error { return userlimit.Run(ctx) })
+	group.Go(func() error { n.ingress.Run(ctx); return nil })
 	group.Go(func() error { return n.overlay.Run(ctx, started) })
 	if n.proxy == nil {
 		started()
@@ -260,6 +269,7 @@ func (n *Node) Run(ctx context.Context, open func() (*Runtime, error), ready fun
 				n.cfg.Logger.Warn("cannot release the addresses of removed pods", "err", err)
 			}
 		}
+		group.Go(func() error { n.policies.Run(ctx, policyRuntime{rt.Runtime, n.policies}.sandboxes); return nil })
 		group.Go(func() error { return a.Run(ctx) })
 		if rt.daemon == nil {
 			return nil

@@ -14,5 +14,6 @@
 // its lists and watches wait for the server.
 //
 // ConfigMaps, Secrets, service account tokens, claims and volumes of pods are saved individually,
-// for as long as a pod of this node refers to them. See the methods of Store.
+// for as long as a pod of this node refers to them. So are network policies, and the configuration of the
+// ingress proxy. See the methods of Store.
 package offline

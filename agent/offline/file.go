@@ -31,12 +31,12 @@ const (
 )
 
 // secret reports whether the bucket's values are encrypted.
-func (b bucket) secret() bool { return b == bucketSecret || b == bucketToken }
+func (b bucket) secret() bool { return b == bucketSecret || b == bucketToken || b == bucketIngress }
 
 // ofPods reports whether the bucket holds pods or objects that their containers need.
 func (b bucket) ofPods() bool {
 	switch b {
-	case bucketPod, bucketConfig, bucketSecret, bucketToken, bucketClaim, bucketVolume, bucketClass, bucketDriver:
+	case bucketPod, bucketConfig, bucketSecret, bucketToken, bucketClaim, bucketVolume, bucketClass, bucketDriver, bucketPolicy:
 		return true
 	}
 	return false

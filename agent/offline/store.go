@@ -40,6 +40,8 @@ type Store struct {
 	due   time.Time
 	// configObjects are the ConfigMaps and Secrets as last saved.
 	configObjects map[slot]object
+	// policyObjects are those of package networkpolicy as last saved.
+	policyObjects map[string][]byte
 	// persisters holds the persister of each kind's informer.
 	persisters map[*kind]*persister
 }
@@ -51,7 +53,8 @@ func Open(dir string, key crypto.Signer, log *slog.Logger) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{log: log, recovered: make(chan struct{}, 1), dirty: map[slot]encoder{}, configObjects: map[slot]object{}, persisters: map[*kind]*persister{}}
+	s := &Store{log: log, recovered: make(chan struct{}, 1), dirty: map[slot]encoder{}, persisters: map[*kind]*persister{}}
+	s.configObjects, s.policyObjects = map[slot]object{}, map[string][]byte{}
 	s.refused, s.unwritten, s.unauthorized = rate.Sometimes{Interval: logInterval}, rate.Sometimes{Interval: logInterval}, rate.Sometimes{Interval: time.Hour}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.server = serverMonitor{log: log, ctx: s.ctx, ping: s.ping, onRecovery: s.signalRecovery}
@@ -118,6 +121,9 @@ func (s *Store) rewriteAll(why error) {
 	}
 	for at, o := range s.configObjects {
 		s.mark(at, o.Marshal, promptly)
+	}
+	for key, value := range s.policyObjects {
+		s.markPolicyObject(key, value, promptly)
 	}
 	s.mu.Unlock()
 	if node := s.node; node != "" {

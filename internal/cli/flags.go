@@ -143,6 +143,12 @@ func controlPlaneFlags() []cli.Flag {
 		stringFlag("default-not-ready-toleration-seconds", "300", "how long pods stay on a node that is not ready, unless they set a toleration"),
 		stringFlag("default-unreachable-toleration-seconds", "300", "how long pods stay on a node that is unreachable, unless they set a toleration"),
 		&cli.BoolFlag{Name: "disable-agent", Usage: "run only the control plane, without a node", EnvVars: env("disable-agent")},
+		listFlag("ingress-trusted-proxies", "address range of proxies in front of the ingress proxy, which may name the client with X-Forwarded-For or the PROXY protocol"),
+		stringFlag("acme-email", "", "get certificates for Ingresses with ACME for an account with this address, and accept the CA's terms of service"),
+		stringFlag("acme-server", "", "URL of the ACME directory (default: that of Let's Encrypt)"),
+		stringFlag("acme-ca-file", "", "file with more CAs to verify acme-server and acme-dns-webhook"),
+		stringFlag("acme-dns-webhook", "", "URL of a service that publishes DNS records for ACME, for wildcards and for sites that the internet cannot reach"),
+		listFlag("enable", "optional API to install: "+strings.Join(server.OptionalAPIs, ", ")),
 		listFlag("disable", "component to disable: "+strings.Join(server.Parts, ", ")),
 		stringFlag(flagWriteKubeconfig, defaultKubeconfig, "file to write the administrator's credentials to, with mode 0600"),
 	}

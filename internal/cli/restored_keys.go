@@ -31,7 +31,7 @@ var restoredKeys = map[string]restoring{
 	"data-dir": dataDirectory,
 
 	"container-runtime-endpoint": boxFile, "encryption-key-protection": boxFile, "encryption-passphrase-file": boxFile,
-	"authentication-config": boxFile, "oidc-ca-file": boxFile, "authentication-token-webhook-config-file": boxFile, "authorization-config": boxFile,
+	"authentication-config": boxFile, "oidc-ca-file": boxFile, "acme-ca-file": boxFile, "authentication-token-webhook-config-file": boxFile, "authorization-config": boxFile,
 	"admission-control-config-file": boxFile, "audit-policy-file": boxFile, "audit-webhook-config-file": boxFile,
 	"image-credential-provider-config": boxFile, "image-credential-provider-bin-dir": boxFile,
 	"volume-dir": boxFile, "backup-to": boxFile, "backup-passphrase-file": boxFile,
@@ -41,6 +41,7 @@ var restoredKeys = map[string]restoring{
 	// These are checked at the start, or fit any box.
 	"mtu": keep, "node-label": keep, "node-taint": keep, "cloud-provider": keep, "containerd-socket": keep, "write-kubeconfig": keep, "audit-log-path": keep, "disable-agent": keep, "disable": keep,
 
+	"enable": keep, "ingress-trusted-proxies": keep, "acme-email": keep, "acme-server": keep, "acme-dns-webhook": keep,
 	"cluster-cidr": keep, "service-cidr": keep, "external-ip-cidr": keep, "load-balancer-pool": keep, "cluster-dns": keep, "cluster-domain": keep, "overlay": keep,
 	"node-monitor-grace-period": keep, "default-not-ready-toleration-seconds": keep, "default-unreachable-toleration-seconds": keep,
 	"tls-min-version": keep, "tls-cipher-suites": keep, "log-level": keep, "log-format": keep, "profiling": keep,

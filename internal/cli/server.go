@@ -16,6 +16,8 @@ import (
 	"skiff/proxy/overlay"
 	"skiff/server"
 	"skiff/server/authz"
+	"skiff/server/controllers/ingress"
+	"skiff/server/controllers/ingress/certificates"
 	"skiff/server/encryption"
 )
 
@@ -130,7 +132,11 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 		Overlay:          overlay.Mode(c.String("overlay")),
 		DisableAgent:     c.Bool("disable-agent"),
 		Disable:          p.list("disable"),
-		Node:             p.node(),
+		Enable:           p.list("enable"),
+		Ingress: ingress.Options{TrustedProxies: p.prefixes("ingress-trusted-proxies"), ACME: certificates.ACME{
+			Email: c.String("acme-email"), Server: c.String("acme-server"), CAFile: c.String("acme-ca-file"), DNSWebhook: c.String("acme-dns-webhook"),
+		}},
+		Node: p.node(),
 		NodeLoss: server.NodeLoss{
 			MonitorGrace: p.duration("node-monitor-grace-period"),
 			NotReady:     p.seconds("default-not-ready-toleration-seconds"),

@@ -67,6 +67,8 @@ type Factory interface {
 	FlowSchemas() flowcontrol.FlowSchemaInformer
 	HorizontalPodAutoscalers() autoscaling.HorizontalPodAutoscalerInformer
 	IPAddresses() networking.IPAddressInformer
+	IngressClasses() networking.IngressClassInformer
+	Ingresses() networking.IngressInformer
 	Jobs() batch.JobInformer
 	Leases() coordination.LeaseInformer
 	LimitRanges() core.LimitRangeInformer
@@ -74,6 +76,7 @@ type Factory interface {
 	MutatingAdmissionPolicyBindings() admissionregistration.MutatingAdmissionPolicyBindingInformer
 	MutatingWebhookConfigurations() admissionregistration.MutatingWebhookConfigurationInformer
 	Namespaces() core.NamespaceInformer
+	NetworkPolicies() networking.NetworkPolicyInformer
 	Nodes() core.NodeInformer
 	PersistentVolumeClaims() core.PersistentVolumeClaimInformer
 	PersistentVolumes() core.PersistentVolumeInformer

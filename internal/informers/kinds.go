@@ -183,3 +183,11 @@ func (f *factory) ResourceClaims() resource.ResourceClaimInformer {
 func (f *factory) ResourceSlices() resource.ResourceSliceInformer {
 	return f.resource().ResourceSlices()
 }
+
+func (f *factory) IngressClasses() networking.IngressClassInformer {
+	return f.networking().IngressClasses()
+}
+func (f *factory) Ingresses() networking.IngressInformer { return f.networking().Ingresses() }
+func (f *factory) NetworkPolicies() networking.NetworkPolicyInformer {
+	return f.networking().NetworkPolicies()
+}

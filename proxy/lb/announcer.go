@@ -130,8 +130,8 @@ func (an *announcer) locate(wanted map[netip.Addr]bool) (addresses []netip.Addr,
 		}
 	}
 	for _, a := range slices.SortedFunc(maps.Keys(wanted), netip.Addr.Compare) {
-		if n.own[a] { // the guard would cut the box off
-			warn(a, "the box has this address itself; remove it from its pool")
+		if n.own[a] || n.routers[a] { // the guard would cut the box off
+			warn(a, "the box or its router has this address; remove it from its pool")
 		} else {
 			addresses = append(addresses, a)
 		}

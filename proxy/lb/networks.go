@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -22,8 +23,8 @@ type iface struct {
 
 // networks is the state of the box's interfaces.
 type networks struct {
-	// own are the box's addresses.
-	own map[netip.Addr]bool
+	// own are the box's addresses, and routers its gateways.
+	own, routers map[netip.Addr]bool
 	// routes are the routes without a gateway, the preferred one first.
 	routes []route
 }
@@ -43,11 +44,14 @@ func readNetworks() (*networks, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
-	n := &networks{own: map[netip.Addr]bool{}}
+	n := &networks{own: map[netip.Addr]bool{}, routers: map[netip.Addr]bool{}}
 	for _, a := range addresses {
 		n.own[addrOf(a.IP)] = true
 	}
 	for _, r := range routes {
+		if r.Gw != nil {
+			n.routers[addrOf(r.Gw)] = true
+		}
 		if r.Dst == nil || r.Gw != nil || r.Via != nil || r.LinkIndex == 0 || r.Type != unix.RTN_UNICAST {
 			continue
 		}
@@ -57,6 +61,15 @@ func readNetworks() (*networks, error) {
 	}
 	slices.SortStableFunc(n.routes, func(a, b route) int { return cmp.Or(b.prefix.Bits()-a.prefix.Bits(), cmp.Compare(a.metric, b.metric)) })
 	return n, nil
+}
+
+// Routers returns the gateways of the box, which must not be in a pool. It returns none if they cannot be read.
+func Routers() []netip.Addr {
+	n, err := readNetworks()
+	if err != nil {
+		return nil
+	}
+	return slices.SortedFunc(maps.Keys(n.routers), netip.Addr.Compare)
 }
 
 func addrOf(ip []byte) netip.Addr {

@@ -21,6 +21,7 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/warning"
 
+	"skiff/internal/networkpolicy"
 	"skiff/server/audit"
 	"skiff/server/flowcontrol"
 	"skiff/server/registry"
@@ -92,7 +93,7 @@ func (c *call) resolve() error {
 
 func longRunning(info *request.RequestInfo) bool {
 	if !info.IsResourceRequest {
-		return strings.HasPrefix(info.Path, "/debug/pprof/")
+		return strings.HasPrefix(info.Path, "/debug/pprof/") || info.Path == networkpolicy.Path
 	}
 	switch info.Verb {
 	case "watch", "proxy":

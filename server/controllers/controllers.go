@@ -13,6 +13,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/cache"
@@ -31,6 +32,7 @@ import (
 	"skiff/server/controllers/csrapproving"
 	"skiff/server/controllers/csrsigning"
 	"skiff/server/controllers/daemonset"
+	"skiff/server/controllers/definitions"
 	"skiff/server/controllers/deployment"
 	"skiff/server/controllers/disruption"
 	"skiff/server/controllers/endpoints"
@@ -39,6 +41,7 @@ import (
 	"skiff/server/controllers/ephemeralvolume"
 	"skiff/server/controllers/flowschema"
 	"skiff/server/controllers/garbagecollector"
+	"skiff/server/controllers/ingress"
 	"skiff/server/controllers/job"
 	"skiff/server/controllers/kubedns"
 	"skiff/server/controllers/kubernetesservice"
@@ -80,6 +83,7 @@ import (
 type Deps struct {
 	Client   kubernetes.Interface
 	Metadata metadata.Interface
+	Dynamic  dynamic.Interface
 	// Informers is the process-wide factory, without resync.
 	Informers informers.Factory
 	// StartInformers starts the informers that controllers request from the factory while they run.
@@ -97,6 +101,9 @@ type Deps struct {
 
 	// CustomResources tells the garbage collector which of them it need not watch. It may be nil.
 	CustomResources garbagecollector.Usage
+	// Definitions tells which custom resources are served. OptionalAPIs are those of definitions.APIs to install.
+	Definitions  informers.Definitions
+	OptionalAPIs []string
 
 	// NodeIPAM configures the pod address ranges, ServiceCIDRs those of services.
 	NodeIPAM     nodeipam.Config
@@ -105,6 +112,9 @@ type Deps struct {
 	ReservedPorts []corev1.ContainerPort
 	// LoadBalancer configures the addresses of services of that type.
 	LoadBalancer loadbalancer.Config
+	// Ingress configures the built-in ingress proxy.
+	Ingress        ingress.Options
+	DisableIngress bool
 	// ClusterDNS contains the addresses of the service kube-dns, at most one per IP family. It is
 	// empty if Skiff does not manage the cluster's DNS.
 	ClusterDNS []netip.Addr
@@ -155,7 +165,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 	}
 	// ev returns a recorder that reports an upstream controller as the event source.
 	ev := func(component string) record.EventRecorder { return d.Events.NewRecorder(component) }
-	devices := newDeviceControllers(d)
+	devices, web := newDeviceControllers(d), d.ingressControllers()
 	list := []reconcile.Controller{
 		// Prerequisites of namespaces, nodes and pods.
 		kubernetesservice.New(d.Client, d.Informers, d.APIServer),
@@ -218,16 +228,19 @@ func All(d Deps) ([]reconcile.Controller, error) {
 			ServiceCIDRs: d.ServiceCIDRs, PodCIDRs: d.NodeIPAM.ClusterCIDRs, Ports: d.ReservedPorts,
 		}),
 
+		definitions.New(d.Dynamic, d.Metadata, d.OptionalAPIs),
 		storageversionmigrator.New(d.Client, d.Metadata),
 
 		// Deletion.
 		namespace.New(d.Client, d.Metadata, d.Informers, d.Clock),
 		garbagecollector.New(garbagecollector.Config{
 			Discovery: d.Client.Discovery(), Metadata: d.Metadata, Shared: sharedInformers(d.Informers), Usage: d.CustomResources,
-			DiscoveryChanged: d.DiscoveryChanged, Aggregated: d.IsAggregated, Seen: devices.seen,
+			DiscoveryChanged: d.DiscoveryChanged, Aggregated: d.IsAggregated,
+			Seen:   func(r schema.GroupResource) { devices.seen(r); web.Seen(r) },
 			Events: ev("garbage-collector-controller"), Clock: d.Clock, Logger: d.Logger,
 		}),
 	}
+	list = append(list, web.List()...)
 	list = append(list, flowschema.New(d.Client, d.Informers, d.Clock)...)
 	if a := d.Aggregation; a != nil {
 		list = append(list,
@@ -244,6 +257,13 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		list = append(list, localvolume.New(d.Client, d.Informers, ev(localvolume.Provisioner), d.LocalVolumes)...)
 	}
 	return list, errors.Join(errs...)
+}
+
+func (d *Deps) ingressControllers() *ingress.Controllers {
+	return ingress.New(ingress.Config{
+		Options: d.Ingress, Disabled: d.DisableIngress, LoadBalancers: d.LoadBalancer.HasPools(), ReservedPorts: d.ReservedPorts, IsServer: d.IsServer,
+		Client: d.Client, Dynamic: d.Dynamic, Definitions: d.Definitions, Informers: d.Informers, Events: d.Events.NewRecorder("ingress-controller"), Clock: d.Clock,
+	})
 }
 
 // builtInProvisioner returns the name of the provisioner of local volumes, "" if it is disabled.

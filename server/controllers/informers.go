@@ -46,6 +46,7 @@ func sharedInformers(f informers.Factory) map[schema.GroupVersionResource]cache.
 		r("coordination.k8s.io", "leases"):                     f.Leases().Informer(),
 		r("certificates.k8s.io", "certificatesigningrequests"): f.CertificateSigningRequests().Informer(),
 		r("networking.k8s.io", "servicecidrs"):                 f.ServiceCIDRs().Informer(),
+		r("networking.k8s.io", "networkpolicies"):              f.NetworkPolicies().Informer(),
 		r("networking.k8s.io", "ipaddresses"):                  f.IPAddresses().Informer(),
 		r("rbac.authorization.k8s.io", "clusterroles"):         f.ClusterRoles().Informer(),
 		r("storage.k8s.io", "storageclasses"):                  f.StorageClasses().Informer(),

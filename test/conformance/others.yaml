@@ -20,6 +20,7 @@ areas:
   - {name: "ConfigMaps, Secrets, downward API", specs: '^\[sig-storage\] (ConfigMap|Secrets|Projected|Downward)'}
   - {name: "NFS and iSCSI", specs: '^\[sig-storage\].*(\[Driver: (nfs|iscsi)|NFS)'}
   - {name: "Other volumes and drivers", specs: '^\[sig-storage\]'}
+  - {name: "Network policies", specs: '^\[sig-network\] Netpol'}
   - {name: "Dual-stack", specs: '^\[sig-network\].*\[Feature:IPv6DualStack\]'}
   - {name: "ServiceCIDRs", specs: '^\[sig-network\].*Service ?CIDR'}
   - {name: "HorizontalPodAutoscalers", specs: '^\[sig-autoscaling\]'}
@@ -32,7 +33,7 @@ areas:
 leftOut:
   - {name: "needs a cloud", specs: '\[Driver: (pd\.csi\.storage\.gke\.io|azure-disk|azure-file|vsphere|cinder)\]|\[Provider:|\[Feature:(StorageProvider|NodeProblemDetector|Cluster.*Scal.*)\]|AWS KMS'}
   - {name: "needs an NFS server in the kernel", specs: '\[Driver: nfs3?\]|NFS'}
-  - {name: "needs SCTP in the kernel", specs: 'IPv6DualStack.*\[Feature:SCTPConnectivity\]'}
+  - {name: "needs SCTP in the kernel", specs: '(IPv6DualStack|Netpol).*\[Feature:SCTPConnectivity\]'}
   - {name: "needs iSCSI", specs: '\[Driver: iscsi\]'}
   - {name: "needs special hardware or a system with SELinux", specs: 'gce-localssd|\[Feature:(SELinux|GPU|DownwardAPIHugePages)|SELinux'}
   - {name: "needs SSH", specs: '\[Disruptive\]'}

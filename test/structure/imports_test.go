@@ -80,8 +80,8 @@ type rule struct {
 
 // leaves are packages that do not depend on any component of Skiff. All packages may import them.
 var leaves = []string{
-	"internal/atomicfile", "internal/configfile", "internal/connlimit", "internal/conntrack", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/hostnet", "internal/informers", "internal/initsystem", "internal/linger", "internal/memory",
-	"internal/metric", "internal/mounts", "internal/nearest", "internal/netnstest", "internal/ociruntime", "internal/printable", "internal/process", "internal/quantity", "internal/resourcemetrics", "internal/rmtree", "internal/runstate", "internal/safepath", "internal/seconds", "internal/tlsconfig", "internal/userlimit", "internal/version", "internal/volumeapi", "internal/volumes", "internal/wallclock", "internal/wellknown", "scripts",
+	"internal/atomicfile", "internal/configfile", "internal/connlimit", "internal/conntrack", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/hostnet", "internal/informers", "internal/ingressconfig", "internal/initsystem", "internal/linger", "internal/memory",
+	"internal/metric", "internal/mounts", "internal/nearest", "internal/netnstest", "internal/networkpolicy", "internal/ociruntime", "internal/printable", "internal/process", "internal/quantity", "internal/resourcemetrics", "internal/rmtree", "internal/runstate", "internal/safepath", "internal/seconds", "internal/tlsconfig", "internal/userlimit", "internal/version", "internal/volumeapi", "internal/volumes", "internal/wallclock", "internal/wellknown", "scripts",
 }
 
 // access has the packages that a component needs to access the cluster through its API.
@@ -145,10 +145,11 @@ var rules = []rule{
 	{"server/backup", []string{"server/adminapi", "internal/pki", "store/cluster", "store/fsm"}, "a backup contains a server's identities, files and state"},
 	{"server/carotation", []string{"server/adminapi", "internal/pki", "store"}, "the desired identities are in the store; their users are notified of changes"},
 	{"server/join", []string{"server/adminapi", "internal/pki", "store"}, "tokens for agents are Secrets; those for servers are in the store, outside of the API"},
+	{"server/networkpolicyfeed", nil, "the feed reads the cluster through informers, and knows nothing of how nodes enforce policies"},
 	{"server/tunnel", []string{"internal/tunnelproto"}, "a tunnel identifies nodes by name, and does not interpret the data"},
 	{"server/peertls", []string{"internal/pki"}, "servers identify one another by their certificates"},
 	{"server/reconcile", append([]string{"server/reconcile/..."}, access...), "the engine accesses the cluster only through the API"},
-	{"server/controllers", append([]string{"server/reconcile/...", "server/controllers/...", "server/join", "server/policyexpression", "server/quota", "proxy/service"}, access...),
+	{"server/controllers", append([]string{"server/reconcile/...", "server/controllers/...", "server/externalhttp", "server/join", "server/policyexpression", "server/quota", "proxy/service"}, access...),
 		"a controller accesses the cluster only through the API, so that it can run on any server"},
 	{"server/manifests", append([]string{"server/reconcile/..."}, access...), "manifests are only applied through the API, like by a user"},
 

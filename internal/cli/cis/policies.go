@@ -10,9 +10,7 @@ import (
 )
 
 var policies = []control{
-	{"5.3.1", "network policies are enforced", func(context.Context, *Target) finding {
-		return fail("this version stores network policies but does not enforce them", "use separate clusters for workloads that must not reach each other")
-	}},
+	{"5.3.1", "network policies are enforced", policyEnforcement},
 	{"5.3.2", "each namespace has network policies", networkPolicies},
 	{"5.4.1", "Secrets are files, not variables", eachContainer("no pod has a Secret in its environment", "mount the Secrets as files", func(_ *corev1.Pod, c *corev1.Container) bool {
 		return slices.ContainsFunc(c.Env, func(e corev1.EnvVar) bool { return e.ValueFrom != nil && e.ValueFrom.SecretKeyRef != nil }) ||
@@ -33,6 +31,17 @@ var policies = []control{
 	}},
 }
 
+func policyEnforcement(_ context.Context, t *Target) finding {
+	disabled, _, err := t.flag("disable")
+	if err != nil {
+		return unknown(err)
+	}
+	if strings.Contains(disabled, "network-policy") {
+		return warn("the server runs with --disable network-policy", "make sure that another component enforces them")
+	}
+	return pass("the nodes enforce them")
+}
+
 func networkPolicies(ctx context.Context, t *Target) finding {
 	namespaces, err := t.namespaces()
 	if err != nil {
@@ -48,7 +57,7 @@ func networkPolicies(ctx context.Context, t *Target) finding {
 	if len(namespaces) == 0 {
 		return pass("each has one")
 	}
-	return fail("none in "+some(namespaces), "write one for each that denies unwanted traffic; it will take effect once they are enforced (5.3.1)")
+	return fail("none in "+some(namespaces), "write one for each that denies unwanted traffic")
 }
 
 // imageWebhooks looks for webhooks that validate pods.

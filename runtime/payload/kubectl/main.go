@@ -1,5 +1,5 @@
 // Command kubectl is upstream's kubectl, built from the version in go.mod, for embedding into
-// skiff. scripts/payload sets its version.
+// skiff. scripts/payload sets its version. Its only addition is in describe.go.
 package main
 
 import (
@@ -10,9 +10,11 @@ import (
 	"k8s.io/component-base/logs"
 	"k8s.io/kubectl/pkg/cmd"
 	"k8s.io/kubectl/pkg/cmd/util"
+	"k8s.io/kubectl/pkg/describe"
 )
 
 func main() {
+	describe.DescriberFn = describer
 	// Set the log level before creating the command tree, which may already log.
 	if _, err := logs.GlogSetter(cmd.GetLogVerbosity(os.Args)); err != nil {
 		util.CheckErr(err)

@@ -9,6 +9,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -412,5 +413,15 @@ func TestHostnameOfAnother(t *testing.T) {
 func managed(subresource string, size int) func(*corev1.Pod) {
 	return func(p *corev1.Pod) {
 		p.ManagedFields = append(p.ManagedFields, metav1.ManagedFieldsEntry{Subresource: subresource, FieldsV1: metav1.NewFieldsV1(strings.Repeat(" ", size))})
+	}
+}
+
+// TestReportedAddress checks that a node does not get the address of another one's pod by reporting it as its own.
+func TestReportedAddress(t *testing.T) {
+	liar := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "box"}, Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Address: "10.42.2.7"}}}}
+	owner := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "bax"}, Spec: corev1.NodeSpec{PodCIDRs: []string{"10.42.2.0/24"}}}
+	w := write{Attributes: &admission.Attributes{}, node: "box"}
+	if checkPodAddress(w, netip.MustParseAddr("10.42.2.7"), []*corev1.Node{liar, owner}) == nil {
+		t.Error("the address is accepted")
 	}
 }

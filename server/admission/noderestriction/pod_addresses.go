@@ -40,14 +40,20 @@ func (p *Plugin) checkPodAddresses(w write, old, pod *corev1.Pod) error {
 }
 
 func checkPodAddress(w write, a netip.Addr, nodes []*corev1.Node) error {
-	other := ""
+	other, own, assigned := "", false, false
 	for _, n := range nodes {
 		switch {
-		case n.Name == w.node && hasAddress(n, a):
-			return nil // also the loopback address of a box without a network
-		case n.Name != w.node && (hasAddress(n, a) || inPodCIDRs(n, a)):
+		case n.Name == w.node:
+			own = hasAddress(n, a)
+		case inPodCIDRs(n, a):
+			other, assigned = n.Name, true
+		case hasAddress(n, a) && !assigned:
 			other = n.Name
 		}
+	}
+	// Boxes behind different routers can have the same address. But the cluster assigns blocks, whatever a node reports.
+	if own && !assigned {
+		return nil // also the loopback address of a box without a network
 	}
 	if other != "" {
 		return w.refuse("node %q cannot report the address %s for a pod, which belongs to node %q", w.node, a, other)

@@ -113,7 +113,7 @@ var table = []row{
 	{name: "StorageObjectInUseProtection", new: func(*builder) admission.Plugin { return storageobjectinuseprotection.Plugin{} }},
 	{name: "UnsupportedFeatureWarning", new: func(b *builder) admission.Plugin {
 		return unsupportedfeaturewarning.New(unsupportedfeaturewarning.Deps{
-			ClusterRoles: b.Informers.ClusterRoles().Lister(), Nodes: b.Informers.Nodes().Lister(), ServiceLB: b.ServiceLB,
+			ClusterRoles: b.Informers.ClusterRoles().Lister(), Nodes: b.Informers.Nodes().Lister(), ServiceLB: b.ServiceLB, NetworkPolicies: b.NetworkPolicies,
 			Services: b.Informers.Services().Lister(), IngressClasses: b.live.ingressClasses,
 		})
 	}},
@@ -152,6 +152,8 @@ type Deps struct {
 	ExternalIPs []netip.Prefix
 	// ServiceLB is set if Skiff gives addresses to services of type LoadBalancer.
 	ServiceLB bool
+	// NetworkPolicies is set if Skiff enforces them.
+	NetworkPolicies bool
 	// Services connects to the services of webhooks; nil disables all webhooks.
 	Services webhook.Services
 	// Starter is webhook.Config.Starter, and WebhookMetrics are the metrics of webhooks. Both may

@@ -47,6 +47,13 @@ func (p *Plugin) hasLoadBalancers() bool {
 	return err != nil || slices.ContainsFunc(services, func(s *corev1.Service) bool { return !p.isBuiltIn(s) && len(s.Status.LoadBalancer.Ingress) > 0 })
 }
 
+func networkPolicyWarnings(_ context.Context, p *Plugin, _ runtime.Object) []string {
+	if p.NetworkPolicies {
+		return nil
+	}
+	return []string{"the server runs with --disable network-policy: unless another component enforces policies, all connections remain allowed"}
+}
+
 func ingressWarnings(ctx context.Context, p *Plugin, obj runtime.Object) []string {
 	ingress, ok := obj.(*networkingv1.Ingress)
 	if !ok {

@@ -12,11 +12,6 @@ type target struct{ group, resource, subresource string }
 // finder returns the warnings for an object of one target.
 type finder func(context.Context, *Plugin, runtime.Object) []string
 
-// always returns the same warning for all objects.
-func always(text string) finder {
-	return func(context.Context, *Plugin, runtime.Object) []string { return []string{text} }
-}
-
 // table lists everything that can be stored without an effect. Remove a row, or a part of its finder,
 // when Skiff implements the feature.
 var table = map[target]finder{
@@ -33,7 +28,7 @@ var table = map[target]finder{
 	{"", "persistentvolumes", ""}:                             persistentVolumeWarnings,
 	{"", "services", ""}:                                      serviceWarnings,
 	{"networking.k8s.io", "ingresses", ""}:                    ingressWarnings,
-	{"networking.k8s.io", "networkpolicies", ""}:              always("Skiff does not enforce network policies yet: unless another component does, all connections remain allowed"),
+	{"networking.k8s.io", "networkpolicies", ""}:              networkPolicyWarnings,
 	{"node.k8s.io", "runtimeclasses", ""}:                     runtimeClassWarnings,
 	{"certificates.k8s.io", "certificatesigningrequests", ""}: signerWarnings,
 	{"certificates.k8s.io", "podcertificaterequests", ""}:     signerWarnings,

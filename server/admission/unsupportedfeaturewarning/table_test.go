@@ -91,6 +91,7 @@ func TestUnsupportedResourcesAreNotWatched(t *testing.T) {
 	exceptions := map[string]bool{
 		"pods": true, "replicationcontrollers": true, "daemonsets": true, "deployments": true, "replicasets": true, "statefulsets": true,
 		"cronjobs": true, "jobs": true, "services": true, "certificatesigningrequests": true, "persistentvolumes": true,
+		"ingresses": true, "networkpolicies": true,
 	}
 	factory := reflect.TypeFor[informers.Factory]()
 	for i := range factory.NumMethod() {

@@ -25,8 +25,10 @@ type Deps struct {
 	ClusterRoles rbaclisters.ClusterRoleLister
 	// ServiceLB is set if Skiff itself handles the load balancers that have no class.
 	ServiceLB bool
-	Nodes     corelisters.NodeLister
-	Services  corelisters.ServiceLister
+	// NetworkPolicies is set if Skiff enforces them.
+	NetworkPolicies bool
+	Nodes           corelisters.NodeLister
+	Services        corelisters.ServiceLister
 	// IngressClasses are not cached, because ingresses are rarely created.
 	IngressClasses func(context.Context) ([]networkingv1.IngressClass, error)
 }

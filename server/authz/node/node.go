@@ -26,6 +26,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/networkpolicy"
 	"skiff/server/authz/rbac"
 )
 
@@ -93,7 +94,7 @@ func (a *Authorizer) Authorize(ctx context.Context, attrs authorizer.Attributes)
 			return f(a, ctx, r)
 		}
 	}
-	if rbac.AnyAllows(a.rules, attrs) {
+	if rbac.AnyAllows(a.rules, attrs) || !attrs.IsResourceRequest() && attrs.GetPath() == networkpolicy.Path && attrs.GetVerb() == "get" {
 		return allow()
 	}
 	return deny("")
@@ -111,7 +112,7 @@ type decide func(a *Authorizer, ctx context.Context, r request) (authorizer.Deci
 
 // restricted are the resources for which nodes only have access to objects of their own.
 var restricted = map[schema.GroupResource]decide{
-	{Resource: "secrets"}:                                              readNamespaced(usesSecret),
+	{Resource: "secrets"}:                                              secrets,
 	{Resource: "configmaps"}:                                           readNamespaced(usesConfigMap),
 	{Resource: "persistentvolumeclaims"}:                               claims,
 	{Resource: "persistentvolumes"}:                                    getOne(usesVolume),
@@ -138,9 +139,11 @@ func related(a *Authorizer, ctx context.Context, r request, is relation) (author
 }
 
 // selectsNode reports whether a field selector restricts a list or watch to the node.
-func selectsNode(r request, fieldName string) bool {
+func selectsNode(r request, fieldName string) bool { return selects(r, fieldName, r.node) }
+
+func selects(r request, fieldName, value string) bool {
 	reqs, err := r.GetFieldSelector()
 	return err == nil && slices.ContainsFunc(reqs, func(q fields.Requirement) bool {
-		return q.Field == fieldName && q.Operator == selection.Equals && q.Value == r.node
+		return q.Field == fieldName && q.Operator == selection.Equals && q.Value == value
 	})
 }

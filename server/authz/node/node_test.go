@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	resourcev1 "k8s.io/api/resource/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -71,6 +72,7 @@ func newAuthorizer(t *testing.T) *Authorizer {
 		volume("pv-data", "data", "stage"), volume("pv-other", "other", "stage-other"),
 		&storagev1.VolumeAttachment{ObjectMeta: metav1.ObjectMeta{Name: "here"}, Spec: storagev1.VolumeAttachmentSpec{NodeName: "box"}},
 		&storagev1.VolumeAttachment{ObjectMeta: metav1.ObjectMeta{Name: "there"}, Spec: storagev1.VolumeAttachmentSpec{NodeName: "bax"}},
+		&discoveryv1.EndpointSlice{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "skiff-ingress-ipv6"}, Endpoints: []discoveryv1.Endpoint{{NodeName: ptr.To("box")}}},
 		&resourcev1.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: "mine"}, Spec: resourcev1.ResourceSliceSpec{NodeName: ptr.To("box")}},
 	)
 	factory := informers.New(client, informers.Options{})
@@ -104,6 +106,11 @@ get - secrets shop main-key | ok
 get - secrets shop csi | ok
 list - secrets shop volume | ok
 watch - secrets shop volume | ok
+watch - secrets kube-system - type=skiff.io/ingress | ok
+watch - secrets kube-system - type!=skiff.io/ingress | No Object name found
+list - secrets shop - type=skiff.io/ingress | No Object name found
+get - secrets kube-system skiff-ingress-ca type=skiff.io/ingress | `+unrelated+`
+deletecollection - secrets kube-system - type=skiff.io/ingress | can only read resources of this type
 get - secrets shop mirrored | `+unrelated+`
 get - secrets shop foreign | `+unrelated+`
 get - secrets other volume | `+unrelated+`

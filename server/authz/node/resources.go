@@ -4,7 +4,10 @@ import (
 	"context"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
+
+	"skiff/internal/ingressconfig"
 )
 
 // readNamespaced allows get, list and watch for single objects that are related to the node.
@@ -36,6 +39,22 @@ func getOne(is relation) decide {
 		}
 		return related(a, ctx, r, is)
 	}
+}
+
+// secrets also lets the nodes that run the ingress proxy read its configuration.
+func secrets(a *Authorizer, ctx context.Context, r request) (authorizer.Decision, string, error) {
+	// A get would ignore the selector.
+	if verb := r.GetVerb(); verb != "list" && verb != "watch" || r.GetNamespace() != ingressconfig.Namespace || r.GetName() != "" ||
+		!selects(r, "type", string(ingressconfig.SecretType)) {
+		return readNamespaced(usesSecret)(a, ctx, r)
+	}
+	for _, name := range ingressconfig.NodeSlices {
+		slice, err := a.client.DiscoveryV1().EndpointSlices(ingressconfig.Namespace).Get(ctx, name, metav1.GetOptions{ResourceVersion: "0"})
+		if err == nil && ingressconfig.HasNode(slice, r.node) {
+			return allow()
+		}
+	}
+	return deny("node '%s' does not run the ingress proxy", r.node)
 }
 
 func claims(a *Authorizer, ctx context.Context, r request) (authorizer.Decision, string, error) {

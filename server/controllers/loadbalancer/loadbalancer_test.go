@@ -39,7 +39,8 @@ func TestDisabled(t *testing.T) { controllertest.ScriptDir(t, "testdata/disabled
 
 func TestParsePools(t *testing.T) {
 	for ranges, want := range map[string]string{
-		"192.0.2.241/28 lab=2001:db8::/126":      "[default=192.0.2.240-192.0.2.255 lab=2001:db8::-2001:db8::3] []",
+		"192.0.2.241/28":                         "begins at 192.0.2.240",
+		"192.0.2.240/28 lab=2001:db8::/126":      "[default=192.0.2.240-192.0.2.255 lab=2001:db8::-2001:db8::3] []",
 		"192.0.2.1 192.0.2.2-192.0.2.3":          "[default=192.0.2.1-192.0.2.1 default=192.0.2.2-192.0.2.3] []",
 		"192.0.2.0/24 lab=192.0.2.255-192.0.3.1": "overlap",
 		"2001:db8::5 2001:db8::/64":              "overlap",

@@ -131,7 +131,7 @@ func (r *reconciler) listHosts(b *balancer, hosts []host, refused map[service.Po
 			}
 			ingress, working := b.newIngress(a, func(port service.Port) string {
 				if refused[port] == "" && (slices.Contains(h.inUse, port) || hostPorts[hostPort{h.name, port}]) {
-					b.complain(reasonPortInUse, "port %s is left to a program or a pod's host port on the nodes that have one", port)
+					b.complain(reasonPortInUse, "port %s is left to a program, the ingress proxy or a pod's host port on the nodes that have one", port)
 					return reasonPortInUse
 				}
 				return refused[port]

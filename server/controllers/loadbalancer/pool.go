@@ -57,6 +57,8 @@ func parseRange(text string) (Range, error) {
 		return r, errors.New("the name of a pool consists of lower-case letters, digits and hyphens")
 	case r.Pool == nodesPool:
 		return r, fmt.Errorf("the name %s stands for the addresses of the nodes, choose another one", nodesPool)
+	case errors.Is(err, errHostBits):
+		return r, err
 	case err != nil || r.First.Zone()+r.Last.Zone() != "":
 		return r, errors.New("expected a range like 192.168.1.240/28 or 192.168.1.240-192.168.1.250")
 	case r.First.Is4() != r.Last.Is4():
@@ -72,11 +74,16 @@ func parseRange(text string) (Range, error) {
 	return r, nil
 }
 
+var errHostBits = errors.New("the address is not the first one of its prefix")
+
 func parseAddresses(text string) (Range, error) {
 	if strings.Contains(text, "/") {
 		p, err := netip.ParsePrefix(text)
 		if err != nil {
 			return Range{}, err
+		}
+		if p != p.Masked() { // whoever writes 192.168.1.240/24 does not mean the whole network
+			return Range{}, fmt.Errorf("%w, which begins at %s; use FIRST-LAST for a part of a network", errHostBits, p.Masked().Addr())
 		}
 		return rangeOf(p), nil
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -47,6 +48,11 @@ func requestOf(svc *corev1.Service, pools Pools) (r request, err error) {
 		return request{}, fmt.Errorf("a load balancer can have at most %d ports", maxPorts)
 	}
 	r = request{pool: annotation(svc, poolAnnotations), sharingKey: annotation(svc, sharingAnnotations)}
+	for _, key := range slices.Sorted(maps.Keys(svc.Annotations)) {
+		if known := []string{poolAnnotations[0], addressAnnotations[0], sharingAnnotations[0]}; strings.HasPrefix(key, "skiff.io/load-balancer") && !slices.Contains(known, key) {
+			return request{}, fmt.Errorf("the annotation %.100s is none of %s", key, strings.Join(known, ", "))
+		}
+	}
 	if r.pool != "" && r.pool != nodesPool && !pools.has(r.pool) {
 		return request{}, fmt.Errorf("there is no pool %.63q", r.pool)
 	}

@@ -11,7 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"skiff/internal/clusterinfo"
 	"skiff/server/registry"
 )
 
@@ -68,8 +67,9 @@ func addedPools(ctx context.Context, r registry.Reader, configured *addressPool)
 		if c.DeletionTimestamp != nil || !meta.IsStatusConditionTrue(c.Status.Conditions, networkingv1.ServiceCIDRConditionReady) {
 			continue
 		}
-		for _, p := range clusterinfo.RangesOf(c) {
-			if p != configured.cidr && p.Addr().Is4() == configured.cidr.Addr().Is4() && !p.IsSingleIP() {
+		for _, text := range c.Spec.CIDRs {
+			p, err := netip.ParsePrefix(text)
+			if p = p.Masked(); err == nil && p != configured.cidr && p.Addr().Is4() == configured.cidr.Addr().Is4() && !p.IsSingleIP() {
 				pools = append(pools, newAddressPool(p))
 			}
 		}

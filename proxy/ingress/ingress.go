@@ -1,0 +1,127 @@
+// Package ingress is the reverse proxy for Ingresses and Gateways on one node. It gets its configuration from the leader;
+// see package ingressconfig.
+//
+//	accept ─► PROXY header ─► SNI ─┬─► stream to a backend
+//	                               └─► TLS, HTTP ─► host ─► route ─► access, redirects, auth ─► endpoint
+//
+// Unless the node is an endpoint of the service skiff-ingress, it has no sockets and no watch.
+package ingress
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/client-go/tools/cache"
+
+	"skiff/internal/informers"
+	"skiff/internal/ingressconfig"
+)
+
+// Config configures a Proxy.
+type Config struct {
+	NodeName     string
+	ServiceCIDRs []netip.Prefix
+	// EndpointSlices is the informer for all of them. The caller runs it.
+	EndpointSlices cache.SharedIndexInformer
+	// Secrets returns a new informer for the Secrets of the configuration, which the proxy runs.
+	Secrets func() cache.SharedIndexInformer
+	// Forget, if not nil, removes copies of these Secrets. It is called when the node does not run the proxy.
+	Forget func()
+	// ReportUnavailable publishes the ports on which the proxy cannot listen, whenever they change.
+	ReportUnavailable func(ctx context.Context, ports []uint16) error
+	Logger            *slog.Logger
+}
+
+// Proxy is the ingress proxy of a node.
+type Proxy struct {
+	cfg Config
+	// server is nil unless the node runs the proxy.
+	server atomic.Pointer[server]
+}
+
+// New returns a Proxy.
+func New(cfg Config) *Proxy { return &Proxy{cfg: cfg} }
+
+// Run serves while the node is chosen to, until ctx ends.
+func (p *Proxy) Run(ctx context.Context) {
+	changed := make(chan struct{}, 1)
+	registration, err := p.cfg.EndpointSlices.AddEventHandler(cache.ResourceEventHandlerFuncs{
+		AddFunc:    func(obj any) { p.sliceChanged(obj, changed) },
+		UpdateFunc: func(old, obj any) { p.sliceChanged(old, changed); p.sliceChanged(obj, changed) },
+		DeleteFunc: func(obj any) { p.sliceChanged(obj, changed) },
+	})
+	if err != nil || !cache.WaitFor(ctx, "", registration.HasSyncedChecker()) {
+		return // the informer has stopped
+	}
+	var stop func()
+	for first := true; ; first = false {
+		switch chosen := p.isChosen(); {
+		case chosen && stop == nil:
+			stop = p.start(ctx)
+		case !chosen && (stop != nil || first):
+			if stop != nil {
+				stop()
+			}
+			if stop = nil; p.cfg.Forget != nil {
+				p.cfg.Forget()
+			}
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			if stop != nil {
+				stop()
+			}
+			return
+		}
+	}
+}
+
+// start runs a server until stop is called, which waits for it.
+func (p *Proxy) start(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	s := newServer(p.cfg)
+	p.server.Store(s)
+	var running sync.WaitGroup
+	running.Go(func() { s.run(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+		p.server.Store(nil)
+	}
+}
+
+func (p *Proxy) sliceChanged(obj any, nodesChanged chan<- struct{}) {
+	slice, ok := informers.Deleted[*discoveryv1.EndpointSlice](obj)
+	if !ok {
+		return
+	}
+	if s := p.server.Load(); s != nil {
+		s.endpoints.invalidate(serviceOf(slice))
+	}
+	if slice.Namespace == ingressconfig.Namespace && ingressconfig.IsNodeSlice(slice.Namespace+"/"+slice.Name) {
+		signal(nodesChanged)
+	}
+}
+
+func (p *Proxy) isChosen() bool {
+	for _, name := range ingressconfig.NodeSlices {
+		obj, exists, _ := p.cfg.EndpointSlices.GetStore().GetByKey(ingressconfig.Namespace + "/" + name) // never fails
+		if exists && ingressconfig.HasNode(obj.(*discoveryv1.EndpointSlice), p.cfg.NodeName) {
+			return true
+		}
+	}
+	return false
+}
+
+// signal sends a value unless one is pending.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

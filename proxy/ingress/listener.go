@@ -1,0 +1,157 @@
+package ingress
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/pires/go-proxyproto"
+	"golang.org/x/sys/unix"
+
+	"skiff/internal/connlimit"
+)
+
+// Limits for clients.
+const (
+	// headerTimeout is for each of the PROXY header, the TLS handshake and the headers of a request.
+	headerTimeout = 10 * time.Second
+	// stallTimeout ends a request whose client neither continues to send the body nor to read the response.
+	stallTimeout   = time.Minute
+	idleTimeout    = 75 * time.Second
+	maxHeaderBytes = 32 << 10
+	// maxStreams and receiveWindow are for each HTTP/2 connection. The window is memory that a client can fill.
+	maxStreams    = 100
+	receiveWindow = 256 << 10
+	// drainTimeout is the time for requests to finish when a port is closed.
+	drainTimeout = 3 * time.Second
+)
+
+// listener serves one port.
+type listener struct {
+	s    *server
+	port uint16
+	tls  *tls.Config
+	// close frees the port at once. The connections end in the background.
+	close func()
+
+	net.Listener
+	// prepared passes connections to the HTTP server, until closed is closed.
+	prepared chan net.Conn
+	closed   <-chan struct{}
+}
+
+func (s *server) listen(ctx context.Context, port uint16) (*listener, error) {
+	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
+		return raw.Control(func(fd uintptr) {
+			// Connections inherit the option. Without it, they only end when they are displaced.
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(stallTimeout.Milliseconds()))
+		})
+	}}
+	config.SetMultipathTCP(false) // it lacks that option
+	socket, err := config.Listen(ctx, "tcp", ":"+strconv.Itoa(int(port)))
+	if err != nil {
+		return nil, err
+	}
+	return s.serve(ctx, socket, port), nil
+}
+
+// serve serves a port of the configuration on a socket, until ctx ends or the listener is closed.
+func (s *server) serve(ctx context.Context, socket net.Listener, port uint16) *listener {
+	ctx, cancel := context.WithCancel(ctx)
+	l := &listener{s: s, port: port, Listener: s.connections.Listen(socket), prepared: make(chan net.Conn), closed: ctx.Done()}
+	l.close = func() { cancel(); socket.Close() }
+	l.tls = l.tlsConfig()
+	s.background.Go(func() { l.run(ctx) })
+	return l
+}
+
+func (l *listener) run(ctx context.Context) {
+	// The server does not close connections that were upgraded or are streamed, but their context does.
+	connections, closeConnections := context.WithCancel(context.WithoutCancel(ctx))
+	protocols := &http.Protocols{}
+	protocols.SetHTTP1(true)
+	protocols.SetHTTP2(true)
+	protocols.SetUnencryptedHTTP2(true)
+	server := &http.Server{
+		Handler: l, Protocols: protocols, ErrorLog: l.s.errorLog, BaseContext: func(net.Listener) context.Context { return connections },
+		ConnContext: withConnection, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10, WriteByteTimeout: stallTimeout,
+			MaxReceiveBufferPerConnection: receiveWindow, MaxReceiveBufferPerStream: receiveWindow / 2,
+		},
+	}
+	var running sync.WaitGroup
+	running.Go(func() { _ = server.Serve(preparedListener{l}) }) // returns when the port is closed
+	running.Go(func() { l.accept(connections, &running) })
+	<-ctx.Done()
+	l.close()
+	drain, cancel := context.WithTimeout(connections, drainTimeout)
+	defer cancel()
+	if server.Shutdown(drain) != nil {
+		server.Close()
+	}
+	closeConnections()
+	running.Wait()
+}
+
+func (l *listener) accept(ctx context.Context, running *sync.WaitGroup) {
+	for {
+		conn, err := l.Accept()
+		switch {
+		case err == nil:
+			running.Go(func() { l.prepare(ctx, conn) })
+		case errors.Is(err, net.ErrClosed):
+			return
+		default: // out of files or memory
+			l.s.errorLog.Print(err)
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
+}
+
+// prepare handles what precedes HTTP.
+func (l *listener) prepare(ctx context.Context, conn net.Conn) {
+	socket, t := conn, l.s.table.Load()
+	defer context.AfterFunc(ctx, func() { socket.Close() })()
+	if contains(t.trustedProxies, connlimit.AddrOf(conn)) {
+		conn = proxyproto.NewConn(conn, proxyproto.WithPolicy(proxyproto.USE), proxyproto.SetReadHeaderTimeout(headerTimeout))
+	}
+	if t.hasStreams[l.port] {
+		var name string
+		name, conn = peekServerName(conn)
+		if h := t.streamHost(l.port, name); h != nil {
+			l.s.forwardStream(ctx, conn, h)
+			return
+		}
+	}
+	if t.ports[l.port].TLS {
+		conn = tls.Server(conn, l.tls)
+	}
+	select {
+	case l.prepared <- conn:
+	case <-l.closed:
+		socket.Close()
+	}
+}
+
+// preparedListener is the listener of the HTTP server.
+type preparedListener struct{ *listener }
+
+// Accept implements net.Listener.
+func (l preparedListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.prepared:
+		return conn, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// Close does nothing, because the socket is closed first.
+func (preparedListener) Close() error { return nil }

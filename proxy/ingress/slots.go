@@ -1,0 +1,67 @@
+package ingress
+
+import (
+	"net/netip"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// capacity returns the number of connections, and that of requests, that the box has memory for. Each takes up to about 64 KiB.
+func capacity() int {
+	const least, most, memoryEach = 512, 32768, 256 << 10
+	var info unix.Sysinfo_t
+	if unix.Sysinfo(&info) != nil {
+		return least
+	}
+	return int(min(most, max(least, uint64(info.Totalram)*uint64(info.Unit)/memoryEach)))
+}
+
+// slots limits the unfinished requests. A namespace can have as many as are free, and a client a quarter of that. So neither a
+// backend that hangs nor a slow client takes them all, and a client cannot take all those of a namespace.
+type slots struct {
+	mu         sync.Mutex
+	free       int
+	clients    map[netip.Addr]int
+	namespaces map[string]int
+}
+
+func newSlots(n int) *slots {
+	return &slots{free: n, clients: map[netip.Addr]int{}, namespaces: map[string]int{}}
+}
+
+// take reserves a slot, and reports whether the request may have one.
+func (s *slots) take(client netip.Addr, namespace string) bool {
+	client = networkOf(client)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.namespaces[namespace] >= s.free || 4*s.clients[client] >= s.free {
+		return false
+	}
+	s.free--
+	s.clients[client]++
+	s.namespaces[namespace]++
+	return true
+}
+
+func (s *slots) release(client netip.Addr, namespace string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.free++
+	decrement(s.clients, networkOf(client))
+	decrement(s.namespaces, namespace)
+}
+
+func decrement[K comparable](counts map[K]int, key K) {
+	if counts[key]--; counts[key] == 0 {
+		delete(counts, key)
+	}
+}
+
+// networkOf returns the same address for all of a /64, which a single host can use.
+func networkOf(a netip.Addr) netip.Addr {
+	if a.Is6() {
+		return netip.PrefixFrom(a, 64).Masked().Addr()
+	}
+	return a
+}

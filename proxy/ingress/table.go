@@ -1,0 +1,208 @@
+package ingress
+
+import (
+	"crypto/tls"
+	"fmt"
+	"iter"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"skiff/internal/ingressconfig"
+)
+
+// part is a compiled Secret of the configuration.
+type part struct {
+	secret *corev1.Secret
+	config ingressconfig.Config
+	routes []*route
+	// certificate is nil unless the Secret has one.
+	certificate certificate
+}
+
+// compilePart returns an empty part together with an error.
+func compilePart(secret *corev1.Secret) (*part, error) {
+	config, err := ingressconfig.Decode(secret)
+	if err != nil {
+		return &part{secret: secret}, err
+	}
+	p, turn := &part{secret: secret, config: config}, make(chan struct{}, 1)
+	for i := range config.Routes {
+		r, err := compileRoute(&config.Routes[i], turn)
+		if err != nil {
+			return &part{secret: secret}, fmt.Errorf("%s: %w", config.Routes[i].Source, err)
+		}
+		p.routes = append(p.routes, r)
+	}
+	if chain, ok := secret.Data[corev1.TLSCertKey]; ok {
+		p.certificate = sync.OnceValues(func() (*tls.Certificate, error) {
+			cert, err := tls.X509KeyPair(chain, secret.Data[corev1.TLSPrivateKeyKey])
+			return &cert, err
+		})
+	}
+	return p, nil
+}
+
+// table is the whole configuration. It is immutable.
+type table struct {
+	ports          map[uint16]ingressconfig.Port
+	hasStreams     map[uint16]bool
+	trustedProxies []netip.Prefix
+	challenges     []ingressconfig.Challenge
+	hosts          map[ingressconfig.Binding]*host
+	// services has the keys of all backends.
+	services map[serviceKey]bool
+	// stats are by source. The zero Source has the requests without a route.
+	stats map[ingressconfig.Source]*stats
+}
+
+// host has everything for one binding.
+type host struct {
+	// matches are sorted by precedence.
+	matches      []*match
+	certificates []certificate
+	stream       *ingressconfig.Stream
+	// isolated means that a listener has the host. hasIngress and hasRoutes mean that Ingresses, or routes of Gateway API, have it.
+	isolated, hasIngress, hasRoutes bool
+}
+
+// newTable merges the parts. It keeps the statistics of the sources that still exist.
+func newTable(parts map[string]*part, old *table) *table {
+	t := &table{
+		ports: map[uint16]ingressconfig.Port{}, hasStreams: map[uint16]bool{}, hosts: map[ingressconfig.Binding]*host{},
+		services: map[serviceKey]bool{}, stats: map[ingressconfig.Source]*stats{},
+	}
+	for _, name := range slices.Sorted(maps.Keys(parts)) {
+		p := parts[name]
+		for _, port := range p.config.Ports {
+			t.ports[port.Number] = port
+		}
+		t.trustedProxies, t.challenges = append(t.trustedProxies, p.config.TrustedProxies...), append(t.challenges, p.config.Challenges...)
+		for _, h := range p.config.Hosts {
+			t.addHost(h, parts)
+		}
+		for _, r := range p.routes {
+			t.addRoute(r)
+		}
+	}
+	for _, h := range t.hosts {
+		slices.SortStableFunc(h.matches, byPrecedence)
+	}
+	t.stats[ingressconfig.Source{}] = nil
+	for source := range t.stats {
+		if t.stats[source] = old.stats[source]; t.stats[source] == nil {
+			t.stats[source] = newStats()
+		}
+	}
+	return t
+}
+
+func (t *table) host(b ingressconfig.Binding) *host {
+	if t.hosts[b] == nil {
+		t.hosts[b] = &host{}
+	}
+	return t.hosts[b]
+}
+
+func (t *table) addHost(from ingressconfig.Host, parts map[string]*part) {
+	h := t.host(from.Binding)
+	for _, name := range from.Certificates {
+		if p := parts[name]; p != nil && p.certificate != nil { // otherwise it is about to arrive
+			h.certificates = append(h.certificates, p.certificate)
+		}
+	}
+	h.isolated = h.isolated || from.Isolated
+	if from.Stream != nil && h.stream == nil {
+		h.stream, t.hasStreams[from.Port] = from.Stream, true
+		t.addBackends(from.Stream.Backends...)
+	}
+}
+
+func (t *table) addRoute(r *route) {
+	for _, b := range r.Bindings {
+		h := t.host(b)
+		h.matches, h.hasIngress, h.hasRoutes = append(h.matches, r.matches...), h.hasIngress || r.isIngress(), h.hasRoutes || !r.isIngress()
+	}
+	t.addBackends(r.Backends...)
+	for _, m := range r.Mirrors {
+		t.addBackends(m.Backend)
+	}
+	t.stats[r.Source] = nil
+}
+
+func (t *table) addBackends(backends ...ingressconfig.Backend) {
+	for _, b := range backends {
+		t.services[serviceKey{b.Namespace, b.Service}] = true
+	}
+}
+
+// maxHostLength is that of a DNS name.
+const maxHostLength = 253
+
+// candidates yields the hosts that match a name, the most specific one first, and whether a * stands for several labels.
+func (t *table) candidates(port uint16, name string) iter.Seq2[*host, bool] {
+	return func(yield func(*host, bool) bool) {
+		try := func(pattern string, deep bool) bool {
+			h := t.hosts[ingressconfig.Binding{Port: port, Host: pattern}]
+			return h == nil || yield(h, deep)
+		}
+		if name != "" && len(name) <= maxHostLength {
+			if !try(name, false) {
+				return
+			}
+			_, parent, ok := strings.Cut(name, ".")
+			for deep := false; ok; deep = true {
+				if !try("*."+parent, deep) {
+					return
+				}
+				_, parent, ok = strings.Cut(parent, ".")
+			}
+		}
+		try("", false)
+	}
+}
+
+// streamHost returns the host whose stream gets the connections for a server name, nil if they are for HTTP.
+func (t *table) streamHost(port uint16, name string) *host {
+	for h, deep := range t.candidates(port, name) {
+		if h.stream != nil {
+			return h
+		}
+		if h.isolates(deep) || h.hasRoutes {
+			break
+		}
+	}
+	return nil
+}
+
+// isolates reports whether less specific hosts get no requests. The * of an Ingress only stands for one label.
+func (h *host) isolates(deep bool) bool { return h.isolated || h.hasIngress && !deep }
+
+// find returns the match for a request, nil if there is none. The paths that a host leaves out must not go to another
+// tenant. So only routes of Gateway API fall back to those of less specific hosts, because their Gateway admits them all.
+func (t *table) find(x *exchange) *match {
+	onlyRoutes := false
+	for h, deep := range t.candidates(x.port.Number, x.host) {
+		for _, m := range h.matches {
+			if !((deep || onlyRoutes) && m.route.isIngress()) && m.matches(x) {
+				return m
+			}
+		}
+		if onlyRoutes = onlyRoutes || h.hasRoutes; h.isolates(deep) {
+			break
+		}
+	}
+	return nil
+}
+
+func contains(prefixes []netip.Prefix, a netip.Addr) bool {
+	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
+func allows(access ingressconfig.Access, client netip.Addr) bool {
+	return (len(access.Allowed) == 0 || contains(access.Allowed, client)) && !contains(access.Denied, client)
+}

@@ -1,0 +1,103 @@
+package ingress
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"sync"
+	"syscall"
+	"time"
+
+	"skiff/internal/ingressconfig"
+)
+
+const (
+	defaultConnectTimeout = 5 * time.Second
+	// backendIdleTimeout is less than the five seconds after which Node.js, Apache and uvicorn close a connection. A
+	// request that crosses with that could not be repeated.
+	backendIdleTimeout = 4 * time.Second
+	// maxResponseHeaderBytes has room for the cookies of identity providers.
+	maxResponseHeaderBytes = 64 << 10
+)
+
+// transports has the connections to all endpoints, by protocol.
+type transports map[ingressconfig.Protocol]*http.Transport
+
+func newTransports() transports {
+	all := transports{}
+	for _, p := range []ingressconfig.Protocol{ingressconfig.HTTP, ingressconfig.HTTPS, ingressconfig.H2C, ingressconfig.H2} {
+		protocols := &http.Protocols{}
+		protocols.SetHTTP1(p == ingressconfig.HTTP || p == ingressconfig.HTTPS)
+		protocols.SetUnencryptedHTTP2(p == ingressconfig.H2C)
+		protocols.SetHTTP2(p == ingressconfig.H2)
+		all[p] = &http.Transport{
+			Protocols: protocols, DialContext: dial, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
+			MaxIdleConns: 1024, MaxIdleConnsPerHost: 256, IdleConnTimeout: backendIdleTimeout, ExpectContinueTimeout: time.Second,
+			// Pods are addressed by IP and mostly have self-signed certificates. ingress-nginx does not verify them either.
+			TLSClientConfig: &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}, TLSHandshakeTimeout: headerTimeout,
+			HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: receiveWindow, MaxReadFrameSize: 16 << 10, SendPingTimeout: 10 * time.Minute},
+		}
+	}
+	return all
+}
+
+func (t transports) close() {
+	for _, one := range t {
+		one.CloseIdleConnections()
+	}
+}
+
+// send sends a request to an endpoint. It changes the request's URL.
+func (t transports) send(r *http.Request, p ingressconfig.Protocol, to endpoint) (*http.Response, error) {
+	r.URL.Scheme, r.URL.Host = "http", to.address
+	if p == ingressconfig.HTTPS || p == ingressconfig.H2 {
+		r.URL.Scheme = "https"
+	}
+	return cmp.Or(t[p], t[ingressconfig.HTTP]).RoundTrip(r)
+}
+
+// connectTimeoutKey is the context key for a time.Duration.
+type connectTimeoutKey struct{}
+
+// dialError means that an endpoint has not got the request.
+type dialError struct{ error }
+
+func (e dialError) Unwrap() error { return e.error }
+
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	timeout, _ := ctx.Value(connectTimeoutKey{}).(time.Duration)
+	conn, err := (&net.Dialer{Timeout: cmp.Or(timeout, defaultConnectTimeout)}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, dialError{err}
+	}
+	return backendConn{conn}, nil
+}
+
+// backendConn reports errors of writes late. A backend may respond, for example with 413, and close the connection without
+// reading the body. The transport returns whichever it sees first, the response or the error.
+type backendConn struct{ net.Conn }
+
+func (c backendConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
+		time.Sleep(100 * time.Millisecond)
+	}
+	return n, err
+}
+
+// CloseWrite passes on the end of a stream.
+func (c backendConn) CloseWrite() error { return closeWrite(c.Conn) }
+
+// buffers are for copying bodies.
+var buffers = &bufferPool{sync.Pool{New: func() any { return new(buffer) }}}
+
+type buffer [32 << 10]byte
+
+// bufferPool implements httputil.BufferPool.
+type bufferPool struct{ pool sync.Pool }
+
+func (p *bufferPool) Get() []byte  { return p.pool.Get().(*buffer)[:] }
+func (p *bufferPool) Put(b []byte) { p.pool.Put((*buffer)(b)) }

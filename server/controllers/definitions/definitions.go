@@ -1,0 +1,88 @@
+// Package definitions installs the custom resource definitions of optional APIs that Skiff implements. It
+// leaves definitions alone that someone else has installed, and never removes any, because that would delete their objects.
+package definitions
+
+//go:generate go run generate.go
+
+import (
+	"bytes"
+	"context"
+	"embed"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/metadata"
+
+	"skiff/internal/memory"
+	"skiff/server/reconcile"
+)
+
+// APIs are the names of the optional APIs.
+var APIs = []string{"gateway-api", "admin-network-policy"}
+
+// bundles has the objects of each API as a sequence of JSON values.
+//
+//go:embed *.json.zst
+var bundles embed.FS
+
+// digestAnnotation marks an object that Skiff has installed, and identifies its content.
+const digestAnnotation = "skiff.io/digest"
+
+// New returns the controller, which installs these APIs when a leader starts.
+func New(client dynamic.Interface, partial metadata.Interface, apis []string) reconcile.Controller {
+	return reconcile.Controller{Name: "definitions", Keys: apis, Reconciler: &installer{client, partial}}
+}
+
+type installer struct {
+	client  dynamic.Interface
+	partial metadata.Interface
+}
+
+// Reconcile implements reconcile.Reconciler.
+func (i *installer) Reconcile(ctx context.Context, api string) (reconcile.Result, error) {
+	defer memory.ReleaseAfterWork()
+	data, err := bundles.ReadFile(api + ".json.zst")
+	if err != nil {
+		return reconcile.Result{}, err
+	}
+	decompressed, err := zstd.NewReader(bytes.NewReader(data), zstd.WithDecoderConcurrency(1))
+	if err != nil {
+		return reconcile.Result{}, err
+	}
+	defer decompressed.Close()
+	for objects := json.NewDecoder(decompressed); objects.More(); {
+		var o unstructured.Unstructured
+		if err := objects.Decode(&o); err != nil {
+			return reconcile.Result{}, fmt.Errorf("read the objects of %s: %w", api, err)
+		}
+		if err := i.install(ctx, &o); apierrors.IsNotFound(err) { // its definition is not established yet
+			return reconcile.Result{RequeueAfter: 200 * time.Millisecond}, nil
+		} else if err != nil {
+			return reconcile.Result{}, fmt.Errorf("install the %s %s: %w", o.GetKind(), o.GetName(), err)
+		}
+	}
+	return reconcile.Result{}, nil
+}
+
+// install applies a cluster-scoped object, unless it is up to date or has been replaced.
+func (i *installer) install(ctx context.Context, o *unstructured.Unstructured) error {
+	resource, _ := meta.UnsafeGuessKindToResource(o.GroupVersionKind())
+	has, err := i.partial.Resource(resource).Get(ctx, o.GetName(), metav1.GetOptions{})
+	if err == nil && (has.Annotations[digestAnnotation] == "" || has.Annotations[digestAnnotation] == o.GetAnnotations()[digestAnnotation]) {
+		return nil
+	} else if err != nil && !apierrors.IsNotFound(err) {
+		return err
+	}
+	_, err = i.client.Resource(resource).Apply(ctx, o.GetName(), o, metav1.ApplyOptions{FieldManager: "skiff"})
+	if apierrors.IsConflict(err) {
+		return nil // someone has applied another version
+	}
+	return err
+}

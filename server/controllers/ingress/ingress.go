@@ -1,0 +1,110 @@
+// Package ingress is the control plane of the built-in ingress proxy. It translates Ingresses and the objects of
+// Gateway API, publishes the result for the nodes (package ingressconfig), and writes the objects' statuses.
+//
+// Its informers and controllers only start with the first such object.
+package ingress
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/tools/record"
+	"k8s.io/utils/clock"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"skiff/internal/informers"
+	"skiff/internal/ingressconfig"
+	"skiff/server/controllers/ingress/certificates"
+	"skiff/server/controllers/ingress/translate"
+	"skiff/server/reconcile"
+)
+
+// ClassName is the name of the IngressClass, and of the GatewayClass, that Skiff creates.
+const ClassName = "skiff"
+
+// Options are the user's settings.
+type Options struct {
+	// TrustedProxies may name the client of a request.
+	TrustedProxies []netip.Prefix
+	ACME           certificates.ACME
+}
+
+// Config configures the controllers.
+type Config struct {
+	Options
+	// Disabled removes what the controllers have created, except for certificates.
+	Disabled bool
+	// LoadBalancers means that services of that type get addresses of their own, and not those of the nodes.
+	LoadBalancers bool
+	ReservedPorts []corev1.ContainerPort
+	// IsServer reports whether a node runs one of the cluster's servers.
+	IsServer func(node string) bool
+
+	Client      kubernetes.Interface
+	Dynamic     dynamic.Interface
+	Definitions informers.Definitions
+	Informers   informers.Factory
+	Events      record.EventRecorder
+	Clock       clock.WithDelayedExecution
+}
+
+// Controllers are the controllers of the ingress proxy.
+type Controllers struct {
+	cfg  Config
+	lazy *reconcile.Lazy
+}
+
+// New returns the controllers.
+func New(cfg Config) *Controllers {
+	return &Controllers{cfg, reconcile.NewLazy(func() ([]reconcile.Controller, error) { return newReconciler(cfg).controllers(), nil })}
+}
+
+// List returns their entries in the list of controllers.
+func (c *Controllers) List() []reconcile.Controller {
+	return []reconcile.Controller{
+		{Name: "ingress-class", Keys: []string{ClassName}, Reconciler: reconcile.Func(c.reconcileClass)},
+		// After a change of the leader, the last Ingress may be gone and its configuration still there.
+		{Name: "ingress", Lazy: c.lazy, Sources: []reconcile.Source{
+			reconcile.ForOne(c.cfg.Informers.Services().Informer(), ingressconfig.Namespace+"/"+ingressconfig.ServiceName),
+		}},
+	}
+}
+
+// Seen starts the controllers if they are responsible for objects of a resource.
+func (c *Controllers) Seen(r schema.GroupResource) {
+	if !c.cfg.Disabled && (r == networkingv1.Resource("ingresses") || r == gatewayv1.Resource("gatewayclasses")) {
+		c.lazy.Need()
+	}
+}
+
+// reconcileClass creates the IngressClass when a leader starts. It is only the default if the cluster has no other class,
+// so that an upgrade does not take Ingresses from an installed controller.
+func (c *Controllers) reconcileClass(ctx context.Context, _ string) (reconcile.Result, error) {
+	api := c.cfg.Client.NetworkingV1().IngressClasses()
+	classes, err := api.List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return reconcile.Result{}, err
+	}
+	for i := range classes.Items {
+		if class := &classes.Items[i]; class.Name == ClassName && c.cfg.Disabled && class.Spec.Controller == translate.IngressController {
+			return reconcile.Result{}, reconcile.IgnoreNotFound(api.Delete(ctx, ClassName, metav1.DeleteOptions{}))
+		} else if class.Name == ClassName {
+			return reconcile.Result{}, nil
+		}
+	}
+	if c.cfg.Disabled {
+		return reconcile.Result{}, nil
+	}
+	_, err = api.Create(ctx, &networkingv1.IngressClass{
+		ObjectMeta: metav1.ObjectMeta{Name: ClassName, Annotations: map[string]string{networkingv1.AnnotationIsDefaultIngressClass: fmt.Sprint(len(classes.Items) == 0)}},
+		Spec:       networkingv1.IngressClassSpec{Controller: translate.IngressController},
+	}, metav1.CreateOptions{})
+	return reconcile.Result{}, err
+}

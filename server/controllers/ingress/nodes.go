@@ -1,0 +1,120 @@
+package ingress
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"skiff/internal/ingressconfig"
+	"skiff/internal/nodeutil"
+	"skiff/server/controllers/ingress/translate"
+	"skiff/server/reconcile"
+)
+
+// NodeLabel chooses the nodes that run the proxy, whatever its value. If none has it, the servers do. A node cannot set it
+// for itself, and so cannot get at the certificates' keys.
+const NodeLabel = "node-role.kubernetes.io/ingress"
+
+// chooseNodes returns them sorted by name.
+func (r *reconciler) chooseNodes() []*corev1.Node {
+	all := list[corev1.Node](r.Informers.Nodes().Informer())
+	labelled := slices.ContainsFunc(all, hasLabel)
+	all = slices.DeleteFunc(all, func(n *corev1.Node) bool { return labelled && !hasLabel(n) || !labelled && !r.IsServer(n.Name) })
+	slices.SortFunc(all, func(a, b *corev1.Node) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+func hasLabel(n *corev1.Node) bool {
+	_, ok := n.Labels[NodeLabel]
+	return ok
+}
+
+// nodeSource triggers the controller for changes of nodes that may be chosen.
+func (r *reconciler) nodeSource() reconcile.Source {
+	return reconcile.Watch(r.Informers.Nodes().Informer(), func(old, now *corev1.Node, enqueue func(string)) {
+		if old == nil || now == nil || !maps.Equal(old.Labels, now.Labels) {
+			enqueue(key)
+		} else if (hasLabel(now) || r.IsServer(now.Name)) && (nodeutil.IsReady(old) != nodeutil.IsReady(now) ||
+			!slices.Equal(old.Status.Addresses, now.Status.Addresses) || !slices.Equal(unavailablePorts(old), unavailablePorts(now))) {
+			enqueue(key)
+		}
+	})
+}
+
+func unavailablePorts(n *corev1.Node) []string {
+	return strings.Split(n.Annotations[ingressconfig.UnavailablePortsAnnotation], ",")
+}
+
+func listensOn(n *corev1.Node, port uint16) bool {
+	return !slices.Contains(unavailablePorts(n), strconv.Itoa(int(port)))
+}
+
+// serves reports whether a node is ready and listens on any of the ports.
+func serves(n *corev1.Node, ports []uint16) bool {
+	return nodeutil.IsReady(n) && slices.ContainsFunc(ports, func(port uint16) bool { return listensOn(n, port) })
+}
+
+// addressesOf returns the first address of each family that a node has of a type.
+func addressesOf(n *corev1.Node, kind corev1.NodeAddressType) (list []netip.Addr) {
+	for _, a := range n.Status.Addresses {
+		ip, err := netip.ParseAddr(a.Address)
+		if a.Type == kind && err == nil && ip.IsGlobalUnicast() && !ip.Is4In6() && ip.Zone() == "" &&
+			!slices.ContainsFunc(list, func(other netip.Addr) bool { return other.Is4() == ip.Is4() }) {
+			list = append(list, ip)
+		}
+	}
+	return list
+}
+
+// nodeEndpoint returns where clients reach the proxy on these ports of the nodes.
+func nodeEndpoint(nodes []*corev1.Node, ports []uint16) endpoint {
+	var e endpoint
+	for _, n := range nodes {
+		addresses := addressesOf(n, corev1.NodeExternalIP)
+		if len(addresses) == 0 {
+			addresses = addressesOf(n, corev1.NodeInternalIP)
+		}
+		for _, a := range addresses {
+			if serves(n, ports) && !slices.Contains(e.addresses, a.String()) {
+				e.addresses = append(e.addresses, a.String())
+			}
+		}
+	}
+	if len(e.addresses) == 0 {
+		e.problem = &translate.Problem{
+			Reason:  string(gatewayv1.GatewayReasonNoResources),
+			Message: fmt.Sprintf("No ready node with an address runs the proxy on its ports. It runs on the nodes with the label %s, or else on the servers", NodeLabel),
+		}
+	}
+	return e
+}
+
+// nodeWarnings returns the warnings about where the proxy runs.
+func (r *reconciler) nodeWarnings(out *translate.Output, nodes []*corev1.Node, endpoints endpoints) (warnings []translate.Warning) {
+	checkPorts := func(o corev1.ObjectReference, ports []uint16) {
+		for _, n := range nodes {
+			for _, port := range ports {
+				if !listensOn(n, port) {
+					warnings = append(warnings, translate.Warning{Object: o, Reason: "PortUnavailable", Message: fmt.Sprintf("Another program on the node %s uses the port %d", n.Name, port)})
+				}
+			}
+		}
+	}
+	for _, ing := range out.Ingresses {
+		o := corev1.ObjectReference{APIVersion: networkingv1.SchemeGroupVersion.String(), Kind: "Ingress", Namespace: ing.Namespace, Name: ing.Name, UID: ing.UID}
+		if checkPorts(o, ingressPorts); len(nodes) == 0 {
+			warnings = append(warnings, translate.Warning{Object: o, Reason: "NoNodes", Message: endpoints.ingress.problem.Message})
+		}
+	}
+	for _, g := range out.Gateways {
+		checkPorts(g.Reference(), targetPorts(g))
+	}
+	return warnings
+}

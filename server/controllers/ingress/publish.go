@@ -1,0 +1,102 @@
+package ingress
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"skiff/internal/ingressconfig"
+	"skiff/server/controllers/ingress/translate"
+	"skiff/server/reconcile"
+)
+
+// The label of the objects that the reconciler creates, and removes when they are no longer needed.
+const (
+	managedByLabel = "app.kubernetes.io/managed-by"
+	managedBy      = "ingress.skiff.io"
+)
+
+// Names of Secrets. The prefix is followed by a namespace.
+const (
+	portsSecret  = ingressconfig.ServiceName + "-ports"
+	routesPrefix = ingressconfig.ServiceName + "-routes-"
+)
+
+// publish stores the configuration. Certificates precede the routes that need them, and those precede the ports.
+func (r *reconciler) publish(ctx context.Context, out *translate.Output) error {
+	stale := r.publishedSecrets()
+	var errs []error
+	ensure := func(name string, data map[string][]byte) {
+		if err := r.ensureSecret(ctx, name, data, stale[name]); err != nil {
+			errs = append(errs, fmt.Errorf("write the Secret %s/%s: %w", ingressconfig.Namespace, name, err))
+		}
+		delete(stale, name)
+	}
+	for name, s := range out.Copies {
+		ensure(name, map[string][]byte{corev1.TLSCertKey: s.Data[corev1.TLSCertKey], corev1.TLSPrivateKeyKey: s.Data[corev1.TLSPrivateKeyKey]})
+	}
+	for namespace, config := range out.Configs {
+		ensure(routesPrefix+namespace, config.Encode())
+	}
+	if len(out.Ports) > 0 {
+		config := ingressconfig.Config{TrustedProxies: r.TrustedProxies}
+		for _, number := range slices.Sorted(maps.Keys(out.Ports)) {
+			config.Ports = append(config.Ports, out.Ports[number])
+		}
+		ensure(portsSecret, config.Encode())
+	}
+	for name := range stale {
+		errs = append(errs, reconcile.IgnoreNotFound(r.Client.CoreV1().Secrets(ingressconfig.Namespace).Delete(ctx, name, metav1.DeleteOptions{})))
+	}
+	return errors.Join(errs...)
+}
+
+// publishedSecrets returns the reconciler's Secrets by name.
+func (r *reconciler) publishedSecrets() map[string]*corev1.Secret {
+	secrets := map[string]*corev1.Secret{}
+	for _, s := range list[corev1.Secret](r.objects.secrets) {
+		if s.Labels[managedByLabel] == managedBy { // trimSecret has removed the labels of all others
+			secrets[s.Name] = s
+		}
+	}
+	return secrets
+}
+
+// ensureSecret creates the Secret if has is nil. If the cache is stale, its update triggers the controller again.
+func (r *reconciler) ensureSecret(ctx context.Context, name string, data map[string][]byte, has *corev1.Secret) (err error) {
+	api := r.Client.CoreV1().Secrets(ingressconfig.Namespace)
+	want := &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{managedByLabel: managedBy}}, Type: ingressconfig.SecretType, Data: data,
+	}
+	if has == nil {
+		if _, err = api.Create(ctx, want, metav1.CreateOptions{}); !apierrors.IsAlreadyExists(err) {
+			return err
+		}
+	} else if maps.EqualFunc(has.Data, data, bytes.Equal) {
+		return nil
+	}
+	_, err = api.Update(ctx, want, metav1.UpdateOptions{})
+	return err
+}
+
+// publishedOwners returns the owners of host names as an earlier leader has left them.
+func (r *reconciler) publishedOwners() map[string]string {
+	owners := map[string]string{}
+	for name, s := range r.publishedSecrets() {
+		if namespace, ok := strings.CutPrefix(name, routesPrefix); ok {
+			config, _ := ingressconfig.Decode(s) // if it is damaged, age decides
+			for _, host := range config.Owns {
+				owners[host] = namespace
+			}
+		}
+	}
+	return owners
+}

@@ -1,0 +1,43 @@
+package translate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"skiff/internal/ingressconfig"
+)
+
+// appProtocols has the protocols for the appProtocol of a service's port (KEP-3726). All others mean HTTP/1.1.
+var appProtocols = map[string]ingressconfig.Protocol{
+	"kubernetes.io/h2c": ingressconfig.H2C, "grpc": ingressconfig.H2C,
+	"kubernetes.io/wss": ingressconfig.HTTPS, "https": ingressconfig.HTTPS, "HTTPS": ingressconfig.HTTPS,
+}
+
+// backend returns the backend for a port of a service, which has a name or else a number.
+func (t *translator) backend(namespace, name, portName string, portNumber int32) (ingressconfig.Backend, error) {
+	svc := t.Objects.Service(namespace, name)
+	if svc == nil {
+		return ingressconfig.Backend{}, fmt.Errorf("the service %s/%s does not exist", namespace, name)
+	}
+	if svc.Spec.Type == corev1.ServiceTypeExternalName {
+		// Anyone who may create a service could read the nodes' loopback ports, or a cloud's metadata.
+		return ingressconfig.Backend{}, fmt.Errorf("the service %s/%s has the type ExternalName: use a service without a selector, and an EndpointSlice", namespace, name)
+	}
+	i := slices.IndexFunc(svc.Spec.Ports, func(p corev1.ServicePort) bool {
+		return (p.Protocol == "" || p.Protocol == corev1.ProtocolTCP) && (portName != "" && p.Name == portName || portName == "" && p.Port == portNumber)
+	})
+	if i < 0 {
+		return ingressconfig.Backend{}, fmt.Errorf("the service %s/%s has no TCP port %s", namespace, name, cmp.Or(portName, strconv.Itoa(int(portNumber))))
+	}
+	port := &svc.Spec.Ports[i]
+	return ingressconfig.Backend{Namespace: namespace, Service: name, Port: port.Name, Protocol: appProtocols[ptr.Deref(port.AppProtocol, "")], Weight: 1}, nil
+}
+
+func errorOf(status int, err error) *ingressconfig.Error {
+	return &ingressconfig.Error{Status: status, Message: truncate(err.Error())}
+}

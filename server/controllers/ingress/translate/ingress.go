@@ -1,0 +1,258 @@
+package translate
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/utils/ptr"
+
+	"skiff/internal/ingressconfig"
+)
+
+// legacyClassAnnotation specified the class before there was a field for it.
+const legacyClassAnnotation = "kubernetes.io/ingress.class"
+
+func ingressObject(ing *networkingv1.Ingress) object {
+	return object{ing, networkingv1.SchemeGroupVersion.String(), "Ingress"}
+}
+
+// selectIngresses finds those of the built-in proxy. It has those without a class if it has the newest default class.
+func (t *translator) selectIngresses() {
+	ours := map[string]bool{}
+	for _, c := range oldestFirst(t.IngressClasses) {
+		ours[c.Name] = c.Spec.Controller == IngressController
+		if c.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true" {
+			ours[""] = ours[c.Name]
+		}
+	}
+	for _, ing := range oldestFirst(t.Ingresses) {
+		if ours[ptr.Deref(ing.Spec.IngressClassName, ing.Annotations[legacyClassAnnotation])] {
+			t.out.Ingresses = append(t.out.Ingresses, ing)
+		}
+	}
+	if len(t.out.Ingresses) > 0 {
+		t.out.Ports[HTTPPort] = ingressconfig.Port{Number: HTTPPort, Public: HTTPPort}
+		t.out.Ports[HTTPSPort] = ingressconfig.Port{Number: HTTPSPort, Public: HTTPSPort, TLS: true}
+	}
+}
+
+// hostsOf returns the sorted hosts of an Ingress's rules and TLS entries.
+func hostsOf(ing *networkingv1.Ingress) []string {
+	hosts := ruleHosts(ing)
+	for _, entry := range ing.Spec.TLS {
+		hosts = append(hosts, entry.Hosts...)
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// ruleHosts returns the sorted hosts of an Ingress's rules. A default backend without rules is for all hosts.
+func ruleHosts(ing *networkingv1.Ingress) (hosts []string) {
+	if len(ing.Spec.Rules) == 0 {
+		return []string{""}
+	}
+	for _, rule := range ing.Spec.Rules {
+		hosts = append(hosts, rule.Host)
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// hostPath is what only one Ingress can have. The default backend has no path.
+type hostPath struct {
+	host string
+	path ingressconfig.Condition
+}
+
+// ingress is the state of the translation of one Ingress.
+type ingress struct {
+	*translator
+	object
+	spec    *networkingv1.IngressSpec
+	options options
+	draft   *draft
+	// usable has the hosts that it may use, and secured those that it has a TLS entry for.
+	usable, secured map[string]bool
+	// claimed are the paths that it has got.
+	claimed []hostPath
+}
+
+func (t *translator) addIngress(from *networkingv1.Ingress) {
+	i := &ingress{translator: t, object: ingressObject(from), spec: &from.Spec, draft: t.newDraft(from.Namespace), usable: map[string]bool{}, secured: map[string]bool{}}
+	if i.options = t.parseAnnotations(i.object); i.options.canary {
+		t.warn(i.object, "UnsupportedAnnotation", "Ignoring this Ingress, because canaries are not supported: use an HTTPRoute with weights")
+		return
+	}
+	for _, host := range hostsOf(from) {
+		i.usable[host] = t.mayUse(i.object, host, from.Namespace)
+	}
+	hosts := slices.DeleteFunc(ruleHosts(from), func(host string) bool { return !i.usable[host] })
+	for _, entry := range from.Spec.TLS {
+		i.addTLS(entry, hosts)
+	}
+	for _, rule := range from.Spec.Rules {
+		if i.usable[rule.Host] && rule.HTTP != nil {
+			for _, path := range rule.HTTP.Paths {
+				i.addPath(rule.Host, path)
+			}
+		}
+	}
+	for _, host := range hosts {
+		i.addDefaults(host)
+	}
+	if err := t.commit(from.Namespace, i.draft); err != nil {
+		t.warn(i.object, "LimitExceeded", "Ignoring this Ingress, because %v", err)
+		for _, p := range i.claimed {
+			delete(t.paths, p)
+		}
+	}
+}
+
+// addTLS gives each host of an entry the certificate in the Secret if that fits, and otherwise an automatic one.
+func (i *ingress) addTLS(entry networkingv1.IngressTLS, ruleHosts []string) {
+	hosts := entry.Hosts
+	if len(hosts) == 0 {
+		hosts = ruleHosts
+	}
+	cert, err := userCertificate{}, errNoSecret
+	if entry.SecretName != "" {
+		cert, err = i.certificate(i.object, i.GetNamespace(), entry.SecretName)
+	}
+	missing := errors.Is(err, errNoSecret)
+	if err != nil && !missing {
+		i.warn(i.object, "InvalidCertificate", "Using a certificate of the cluster's own CA, because %v", err)
+	}
+	for _, host := range hosts {
+		if !i.usable[host] || i.draft.isFull() {
+			continue
+		}
+		h := ingressconfig.Host{Binding: ingressconfig.Binding{Port: HTTPSPort, Host: host}}
+		switch i.secured[host] = true; {
+		case err == nil && cert.covers(host):
+			h.Certificates = []string{i.use(cert)}
+		case err == nil && len(entry.Hosts) == 0:
+			delete(i.secured, host) // the entry is for other rules
+			continue
+		case err == nil:
+			i.warn(i.object, "InvalidCertificate", "Using a certificate of the cluster's own CA for %s, because the one in the Secret %s is not valid for it", host, entry.SecretName)
+			fallthrough
+		case host != "":
+			h.Certificates = i.automatic(i.object, host, missing && !usesCertManager(i.GetAnnotations()))
+		}
+		// A guest must not replace the owner's certificate.
+		if host == "" || i.ownerOf(host).namespace == i.GetNamespace() {
+			i.draft.addHost(h)
+		}
+	}
+}
+
+// usesCertManager reports whether cert-manager is about to create the Secret.
+func usesCertManager(annotations map[string]string) bool {
+	return annotations["cert-manager.io/issuer"] != "" || annotations["cert-manager.io/cluster-issuer"] != ""
+}
+
+func (i *ingress) addPath(host string, path networkingv1.HTTPIngressPath) {
+	if i.draft.isFull() {
+		return
+	}
+	value := path.Path
+	if value == "" {
+		value = "/"
+	}
+	m := ingressconfig.Match{Path: ingressconfig.Condition{Type: ingressconfig.StringPrefix, Value: value}, Rank: len(value)}
+	switch pathType := ptr.Deref(path.PathType, networkingv1.PathTypeImplementationSpecific); {
+	case pathType == networkingv1.PathTypeExact:
+		m.Path.Type = ingressconfig.Exact
+	case i.options.useRegexp:
+		m.Path = ingressconfig.Condition{Type: ingressconfig.Regexp, Value: "(?i)^(?:" + value + ")"}
+	case pathType == networkingv1.PathTypePrefix || value == "/":
+		m = prefixMatch(value)
+	}
+	r := i.route(host, m, &path.Backend)
+	if m.Path.Type == ingressconfig.Regexp {
+		if _, err := regexpSize(m.Path.Value); err != nil {
+			// Its requests must not go to a route with less protection.
+			i.warn(i.object, "InvalidPath", "The path %s responds with an error: %v", value, err)
+			r.Matches[0].Path = ingressconfig.Condition{Type: ingressconfig.StringPrefix, Value: value[:strings.IndexAny(value+"(", `\.+*?()|[]{}^$`)]}
+			r.Matches[0].Rank, r.Error = len(r.Matches[0].Path.Value), errorOf(http.StatusServiceUnavailable, errors.New("a path is not a valid regular expression"))
+		}
+	}
+	if !i.claim(hostPath{host, m.Path}, "the path "+host+value) {
+		return
+	}
+	i.draft.addRoute(r)
+	if b := (ingressconfig.Binding{Port: HTTPSPort, Host: host}); i.options.passthrough && value == "/" && i.mayPassThrough(b) {
+		i.draft.addHost(ingressconfig.Host{Binding: b, Stream: &ingressconfig.Stream{Source: i.source(), Backends: r.Backends, Access: r.Access}})
+	}
+}
+
+// mayPassThrough reports whether the Ingress can have all TLS connections to a host.
+func (i *ingress) mayPassThrough(b ingressconfig.Binding) bool {
+	if i.out.Owners[b.Host] != i.GetNamespace() || i.options.route.BasicAuth != nil || i.options.route.Error != nil {
+		i.warn(i.object, "InvalidAnnotation", "Ignoring ssl-passthrough, which needs a host of this namespace, and cannot be combined with authentication")
+		return false
+	}
+	return i.claimStream(i.object, b)
+}
+
+// prefixMatch returns the match for whole elements of a path, for which a final slash makes no difference.
+func prefixMatch(path string) ingressconfig.Match {
+	path = "/" + strings.Trim(path, "/")
+	return ingressconfig.Match{Path: ingressconfig.Condition{Type: ingressconfig.Prefix, Value: path}, Rank: len(path)}
+}
+
+// addDefaults adds the routes of a host that are not paths.
+func (i *ingress) addDefaults(host string) {
+	if root := (ingressconfig.Condition{Type: ingressconfig.Exact, Value: "/"}); i.options.appRoot != "" && i.claim(hostPath{host, root}, "app-root for "+host+"/") {
+		r := i.route(host, ingressconfig.Match{Path: root, Rank: 1}, nil)
+		r.Redirect = &ingressconfig.Redirect{Status: http.StatusFound, Location: i.options.appRoot}
+		i.draft.addRoute(r)
+	}
+	if i.spec.DefaultBackend != nil && i.claim(hostPath{host: host}, "the default backend for "+host+"/") {
+		m := prefixMatch("/")
+		m.Rank = 0
+		r := i.route(host, m, i.spec.DefaultBackend)
+		r.Rewrite.Path = nil
+		i.draft.addRoute(r)
+	}
+}
+
+// claim reports whether the Ingress is the first one with a path.
+func (i *ingress) claim(p hostPath, what string) bool {
+	if first, taken := i.paths[p]; taken {
+		i.warn(i.object, "PathConflict", "Ignoring %s, because the %s has it already", what, first)
+		return false
+	}
+	i.paths[p], i.claimed = i.source(), append(i.claimed, p)
+	return true
+}
+
+// route returns a route with the options of the annotations. backend may be nil.
+func (i *ingress) route(host string, m ingressconfig.Match, backend *networkingv1.IngressBackend) ingressconfig.Route {
+	r := i.options.route
+	r.Source, r.Created, r.Matches = i.source(), i.GetCreationTimestamp().Unix(), []ingressconfig.Match{m}
+	r.Bindings = []ingressconfig.Binding{{Port: HTTPPort, Host: host}, {Port: HTTPSPort, Host: host}}
+	_, parent, _ := strings.Cut(host, ".")
+	secured := i.secured[host] || i.secured["*."+parent] || i.options.passthrough
+	r.RedirectToHTTPS = r.RedirectToHTTPS || i.options.sslRedirect && secured
+	if backend != nil && r.Redirect == nil {
+		r.Backends = []ingressconfig.Backend{i.backendOf(backend)}
+	}
+	return r
+}
+
+func (i *ingress) backendOf(from *networkingv1.IngressBackend) ingressconfig.Backend {
+	b, err := ingressconfig.Backend{}, errors.New("only services are supported as backends")
+	if s := from.Service; s != nil {
+		b, err = i.backend(i.GetNamespace(), s.Name, s.Port.Name, s.Port.Number)
+	}
+	if err != nil {
+		i.warn(i.object, "BackendNotFound", "Requests get the status 503, because %v", err)
+		return ingressconfig.Backend{Weight: 1, Error: errorOf(http.StatusServiceUnavailable, err)}
+	}
+	b.Protocol = ptr.Deref(i.options.protocol, b.Protocol)
+	return b
+}

@@ -1,0 +1,137 @@
+package translate
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"regexp/syntax"
+
+	"skiff/internal/ingressconfig"
+)
+
+// Limits for each namespace. Its configuration has to fit into a Secret, and into the memory of a small node.
+const (
+	maxConfigBytes = 600 << 10
+	// maxEntries counts each match once for each of its hosts and ports, and each instruction of a regular expression.
+	maxEntries = 50_000
+	maxHosts   = 1000
+	// maxAutomatic limits the certificates that Skiff provides.
+	maxAutomatic = 250
+	// maxRegexp is the size of the compiled program, which is about the time for each byte of a request.
+	maxRegexp = 1000
+	// maxRegexps is the sum for the paths of one host.
+	maxRegexps = 4000
+)
+
+var errNamespaceFull = errors.New("the namespace has too many hosts, rules or regular expressions: remove some, or move them to another namespace")
+
+// usage is what a namespace has used of its limits.
+type usage struct {
+	bytes, entries, hosts, automatic int
+	// regexps has the size of the regular expressions of each binding.
+	regexps map[ingressconfig.Binding]int
+}
+
+func (t *translator) usageOf(namespace string) *usage {
+	if t.usage[namespace] == nil {
+		t.usage[namespace] = &usage{regexps: map[ingressconfig.Binding]int{}}
+	}
+	return t.usage[namespace]
+}
+
+// draft is the configuration for one object, which is added as a whole or not at all.
+type draft struct {
+	routes []ingressconfig.Route
+	hosts  []ingressconfig.Host
+	// usage includes that of the earlier objects of the namespace.
+	usage usage
+	// regexps has the changed entries of usage.regexps.
+	regexps map[ingressconfig.Binding]int
+}
+
+func (t *translator) newDraft(namespace string) *draft {
+	return &draft{usage: *t.usageOf(namespace), regexps: map[ingressconfig.Binding]int{}}
+}
+
+// isFull reports whether the draft exceeds a limit. Callers stop then, because an object can multiply its size.
+func (d *draft) isFull() bool { return d.usage.bytes > maxConfigBytes || d.usage.entries > maxEntries }
+
+func (d *draft) addRoute(r ingressconfig.Route) {
+	if d.isFull() || len(r.Bindings) == 0 {
+		return
+	}
+	for _, m := range r.Matches {
+		cost := 1
+		for _, c := range append(append([]ingressconfig.Condition{m.Path}, m.Headers...), m.Query...) {
+			if c.Type == ingressconfig.Regexp {
+				size, _ := regexpSize(c.Value) // it was checked before
+				cost += size
+			}
+		}
+		d.usage.entries = min(d.usage.entries+cost*len(r.Bindings), maxEntries+1)
+		for _, b := range r.Bindings {
+			if cost > 1 && !d.isFull() {
+				if d.regexps[b] = max(d.regexps[b], d.usage.regexps[b]) + cost; d.regexps[b] > maxRegexps {
+					d.usage.entries = maxEntries + 1
+				}
+			}
+		}
+	}
+	d.routes, d.usage.bytes = append(d.routes, r), d.usage.bytes+sizeOf(r)
+}
+
+func (d *draft) addHost(h ingressconfig.Host) {
+	if !d.isFull() {
+		d.hosts, d.usage.bytes = append(d.hosts, h), d.usage.bytes+sizeOf(h)
+	}
+}
+
+func sizeOf(v any) int {
+	data, _ := json.Marshal(v) // plain data
+	return len(data) + 1
+}
+
+// commit adds a draft to the configuration of its namespace.
+func (t *translator) commit(namespace string, d *draft) error {
+	if d.isFull() {
+		return errNamespaceFull
+	}
+	if len(d.routes)+len(d.hosts) > 0 {
+		c, u := t.config(namespace), t.usageOf(namespace)
+		c.Routes, c.Hosts = append(c.Routes, d.routes...), append(c.Hosts, d.hosts...)
+		u.bytes, u.entries = d.usage.bytes, d.usage.entries
+		maps.Copy(u.regexps, d.regexps)
+	}
+	return nil
+}
+
+// costlyClass matches what can be a large class of characters. Parsing one without regard to case takes milliseconds.
+var costlyClass = regexp.MustCompile(`\\[pP]|\\x\{|-[^\x00-\x7f]`)
+
+// regexpSize returns an upper bound for the instructions of a regular expression, without compiling it.
+func regexpSize(pattern string) (int, error) {
+	if len(pattern) > maxRegexp {
+		return 0, fmt.Errorf("a regular expression is longer than %d bytes", maxRegexp)
+	}
+	if costlyClass.MatchString(pattern) {
+		return 0, errors.New("character classes beyond ASCII are not supported")
+	}
+	re, err := syntax.Parse(pattern, syntax.Perl)
+	if err != nil {
+		return 0, fmt.Errorf("%w (the syntax is that of RE2)", err)
+	}
+	if size := treeSize(re); size <= maxRegexp {
+		return size, nil
+	}
+	return 0, fmt.Errorf("the regular expression %q is too complex", pattern)
+}
+
+func treeSize(re *syntax.Regexp) int {
+	size := 1 + len(re.Rune)
+	for _, sub := range re.Sub {
+		size += treeSize(sub)
+	}
+	return min(size*max(1, re.Min, re.Max), maxRegexp+1)
+}

@@ -1,0 +1,211 @@
+package translate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+)
+
+// AutomaticCertificatesAnnotation is "true" on a Gateway whose listeners get a certificate from Skiff while their Secret is missing.
+// Without it, Gateway API requires such a listener to be invalid.
+const AutomaticCertificatesAnnotation = "skiff.io/automatic-certificates"
+
+// listener is a listener of a Gateway.
+type listener struct {
+	gateway *Gateway
+	spec    *gatewayv1.Listener
+	host    string
+	kinds   []gatewayv1.RouteGroupKind
+	// port is that of the nodes.
+	port uint16
+
+	certificates []userCertificate
+	automatic    bool
+	// invalid is why it is not accepted, and conflicted that the reason is another listener. unresolved is why a reference is invalid.
+	invalid, unresolved *Problem
+	conflicted          bool
+
+	// attached counts its routes. streamHosts are the hosts of those that terminate TLS.
+	attached    int32
+	streamHosts []string
+}
+
+// routeKinds has the kinds of routes for each supported protocol.
+var routeKinds = map[gatewayv1.ProtocolType][]gatewayv1.Kind{
+	gatewayv1.HTTPProtocolType:  {"HTTPRoute", "GRPCRoute"},
+	gatewayv1.HTTPSProtocolType: {"HTTPRoute", "GRPCRoute"},
+	gatewayv1.TLSProtocolType:   {"TLSRoute"},
+}
+
+func (t *translator) newListener(g *Gateway, spec *gatewayv1.Listener) *listener {
+	l := &listener{gateway: g, spec: spec, host: string(ptr.Deref(spec.Hostname, ""))}
+	if routeKinds[spec.Protocol] == nil {
+		l.invalid = problem(gatewayv1.ListenerReasonUnsupportedProtocol, "Only HTTP, HTTPS and TLS are supported: use a service of the type LoadBalancer for other protocols")
+	}
+	l.selectKinds()
+	if l.terminates() {
+		l.unresolved = cmp.Or(t.resolveCertificates(l), l.unresolved)
+	}
+	return l
+}
+
+func (l *listener) selectKinds() {
+	add := func(kind gatewayv1.Kind) {
+		l.kinds = append(l.kinds, gatewayv1.RouteGroupKind{Group: ptr.To[gatewayv1.Group](gatewayv1.GroupName), Kind: kind})
+	}
+	supported, wanted := routeKinds[l.spec.Protocol], ptr.Deref(l.spec.AllowedRoutes, gatewayv1.AllowedRoutes{}).Kinds
+	for _, kind := range supported {
+		if len(wanted) == 0 {
+			add(kind)
+		}
+	}
+	for _, k := range wanted {
+		if ptr.Deref(k.Group, gatewayv1.GroupName) == gatewayv1.GroupName && slices.Contains(supported, k.Kind) {
+			add(k.Kind)
+		} else {
+			l.unresolved = problem(gatewayv1.ListenerReasonInvalidRouteKinds, fmt.Sprintf("The kind %s is not supported with the protocol %s", k.Kind, l.spec.Protocol))
+		}
+	}
+}
+
+func (l *listener) isTLS() bool { return l.spec.Protocol != gatewayv1.HTTPProtocolType }
+
+// terminates reports whether the listener needs a certificate.
+func (l *listener) terminates() bool {
+	mode := ptr.Deref(ptr.Deref(l.spec.TLS, gatewayv1.ListenerTLSConfig{}).Mode, gatewayv1.TLSModeTerminate)
+	return l.spec.Protocol == gatewayv1.HTTPSProtocolType || l.spec.Protocol == gatewayv1.TLSProtocolType && mode == gatewayv1.TLSModeTerminate
+}
+
+// isUsable reports whether the listener can get connections.
+func (l *listener) isUsable() bool {
+	return l.gateway.invalid == nil && l.invalid == nil && (!l.terminates() || l.automatic || len(l.certificates) > 0)
+}
+
+func (t *translator) resolveCertificates(l *listener) (first *Problem) {
+	g := l.gateway.object()
+	mayIssue := g.GetAnnotations()[AutomaticCertificatesAnnotation] == "true" && l.host != ""
+	refs := ptr.Deref(l.spec.TLS, gatewayv1.ListenerTLSConfig{}).CertificateRefs
+	if l.automatic = len(refs) == 0 && mayIssue; len(refs) == 0 && !mayIssue {
+		return problem(gatewayv1.ListenerReasonInvalidCertificateRef, "The listener has no certificateRefs")
+	}
+	for _, ref := range refs {
+		namespace := string(ptr.Deref(ref.Namespace, gatewayv1.Namespace(g.GetNamespace())))
+		if ptr.Deref(ref.Group, "") != "" || ptr.Deref(ref.Kind, "Secret") != "Secret" {
+			first = cmp.Or(first, problem(gatewayv1.ListenerReasonInvalidCertificateRef, "Only Secrets are supported as certificates"))
+		} else if err := t.checkGrant(g, "Secret", namespace, string(ref.Name)); err != nil {
+			first = cmp.Or(first, problem(gatewayv1.ListenerReasonRefNotPermitted, sentence(err)))
+		} else if c, err := t.certificate(g, namespace, string(ref.Name)); err == nil {
+			l.certificates = append(l.certificates, c)
+		} else if errors.Is(err, errNoSecret) && mayIssue {
+			l.automatic = true
+		} else {
+			first = cmp.Or(first, problem(gatewayv1.ListenerReasonInvalidCertificateRef, sentence(err)))
+		}
+	}
+	return first
+}
+
+// checkGrant returns an error unless an object may refer to one of the core API group.
+func (t *translator) checkGrant(from object, kind gatewayv1.Kind, namespace, name string) error {
+	if namespace == from.GetNamespace() {
+		return nil
+	}
+	source := gatewayv1.ReferenceGrantFrom{Group: gatewayv1.GroupName, Kind: gatewayv1.Kind(from.kind), Namespace: gatewayv1.Namespace(from.GetNamespace())}
+	for _, grant := range t.ReferenceGrants {
+		if grant.Namespace == namespace && slices.Contains(grant.Spec.From, source) && slices.ContainsFunc(grant.Spec.To, func(to gatewayv1.ReferenceGrantTo) bool {
+			return to.Group == "" && to.Kind == kind && (to.Name == nil || string(*to.Name) == name)
+		}) {
+			return nil
+		}
+	}
+	return fmt.Errorf("no ReferenceGrant allows the reference to the %s %s/%s", kind, namespace, name)
+}
+
+// sentence returns an error as the message of a condition.
+func sentence(err error) string { return strings.ToUpper(err.Error()[:1]) + err.Error()[1:] }
+
+// findConflict rejects a listener that cannot be told from another one of its Gateway.
+func (l *listener) findConflict() {
+	for _, other := range l.gateway.listeners {
+		if other == l || other.spec.Port != l.spec.Port || routeKinds[other.spec.Protocol] == nil || l.invalid != nil {
+			continue
+		}
+		if other.isTLS() != l.isTLS() {
+			l.conflicted, l.invalid = true, problem(gatewayv1.ListenerReasonProtocolConflict, fmt.Sprintf("The listener %s has the same port and another protocol", other.spec.Name))
+		} else if other.host == l.host {
+			l.conflicted, l.invalid = true, problem(gatewayv1.ListenerReasonHostnameConflict, fmt.Sprintf("The listener %s has the same port and host name", other.spec.Name))
+		}
+	}
+}
+
+// admits reports whether the listener's allowedRoutes include a route.
+func (t *translator) admits(l *listener, route object) bool {
+	if !slices.ContainsFunc(l.kinds, func(k gatewayv1.RouteGroupKind) bool { return string(k.Kind) == route.kind }) {
+		return false
+	}
+	namespaces := ptr.Deref(ptr.Deref(l.spec.AllowedRoutes, gatewayv1.AllowedRoutes{}).Namespaces, gatewayv1.RouteNamespaces{})
+	switch ptr.Deref(namespaces.From, gatewayv1.NamespacesFromSame) {
+	case gatewayv1.NamespacesFromAll:
+		return true
+	case gatewayv1.NamespacesFromSame:
+		return route.GetNamespace() == l.gateway.Object.Namespace
+	case gatewayv1.NamespacesFromSelector:
+		selector, err := metav1.LabelSelectorAsSelector(namespaces.Selector)
+		return err == nil && selector.Matches(labels.Set(t.Objects.NamespaceLabels(route.GetNamespace())))
+	}
+	return false
+}
+
+// hostsFor returns the intersection of the listener's host name with those of a route.
+func (l *listener) hostsFor(hostnames []gatewayv1.Hostname) (hosts []string) {
+	if len(hostnames) == 0 {
+		return []string{l.host}
+	}
+	for _, name := range hostnames {
+		if includes(l.host, string(name)) {
+			hosts = append(hosts, string(name))
+		} else if includes(string(name), l.host) {
+			hosts = append(hosts, l.host)
+		}
+	}
+	return hosts
+}
+
+// isShadowed reports whether a more specific listener of the Gateway gets the requests for a host.
+func (l *listener) isShadowed(host string) bool {
+	return slices.ContainsFunc(l.gateway.listeners, func(other *listener) bool {
+		return other.spec.Port == l.spec.Port && other.host != l.host && includes(l.host, other.host) && includes(other.host, host)
+	})
+}
+
+// includes reports whether all names that inner stands for match outer. Both are a name, a wildcard, or "" for all names.
+func includes(outer, inner string) bool {
+	suffix, wildcard := strings.CutPrefix(outer, "*")
+	return outer == "" || outer == inner || wildcard && strings.HasSuffix(inner, suffix)
+}
+
+// conditions returns those of the listener of a Gateway that is not programmed for the given reason, if any.
+func (l *listener) conditions(unreachable *Problem) []metav1.Condition {
+	var unprogrammed *Problem
+	if !l.isUsable() {
+		unprogrammed = problem(gatewayv1.ListenerReasonInvalid, cmp.Or(l.invalid, l.gateway.invalid, l.unresolved).Message)
+	} else if unreachable != nil {
+		unprogrammed = problem(gatewayv1.ListenerReasonPending, unreachable.Message)
+	}
+	list := []metav1.Condition{
+		condition(gatewayv1.ListenerConditionAccepted, l.invalid),
+		condition(gatewayv1.ListenerConditionResolvedRefs, l.unresolved),
+		condition(gatewayv1.ListenerConditionProgrammed, unprogrammed),
+	}
+	if l.conflicted {
+		list = append(list, metav1.Condition{Type: string(gatewayv1.ListenerConditionConflicted), Status: metav1.ConditionTrue, Reason: l.invalid.Reason, Message: l.invalid.Message})
+	}
+	return list
+}

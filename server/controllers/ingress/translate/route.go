@@ -1,0 +1,258 @@
+package translate
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/utils/ptr"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"skiff/internal/ingressconfig"
+)
+
+// Route is an HTTPRoute, a GRPCRoute or a TLSRoute.
+type Route struct {
+	object
+	// Old is its current status. Status keeps the parents of other controllers.
+	Old, Status gatewayv1.RouteStatus
+
+	refs      []gatewayv1.ParentReference
+	hostnames []gatewayv1.Hostname
+	// rules translates the rules. They have no bindings yet.
+	rules   func(*ruleContext) []ingressconfig.Route
+	parents []*parent
+}
+
+// GroupVersionKind returns the route's kind.
+func (r *Route) GroupVersionKind() schema.GroupVersionKind {
+	return schema.FromAPIVersionAndKind(r.apiVersion, r.kind)
+}
+
+// parent is a reference of a route to a Gateway of the built-in proxy.
+type parent struct {
+	ref         gatewayv1.ParentReference
+	attachments []attachment
+	rejected    *Problem
+}
+
+type attachment struct {
+	listener *listener
+	hosts    []string
+}
+
+// attachRoutes finds the listeners of all routes.
+func (t *translator) attachRoutes() {
+	var all []*Route
+	for _, r := range t.HTTPRoutes {
+		all = append(all, &Route{object: object{r, r.APIVersion, "HTTPRoute"}, Old: r.Status.RouteStatus, refs: r.Spec.ParentRefs, hostnames: r.Spec.Hostnames,
+			rules: func(c *ruleContext) []ingressconfig.Route { return convertAll(r.Spec.Rules, c.httpRule) }})
+	}
+	for _, r := range t.GRPCRoutes {
+		all = append(all, &Route{object: object{r, r.APIVersion, "GRPCRoute"}, Old: r.Status.RouteStatus, refs: r.Spec.ParentRefs, hostnames: r.Spec.Hostnames,
+			rules: func(c *ruleContext) []ingressconfig.Route { return convertAll(r.Spec.Rules, c.grpcRule) }})
+	}
+	for _, r := range t.TLSRoutes {
+		all = append(all, &Route{object: object{r, r.APIVersion, "TLSRoute"}, Old: r.Status.RouteStatus, refs: r.Spec.ParentRefs, hostnames: r.Spec.Hostnames,
+			rules: func(c *ruleContext) []ingressconfig.Route { return convertAll(r.Spec.Rules, c.tlsRule) }})
+	}
+	t.out.Routes = oldestFirst(all)
+	for _, r := range t.out.Routes {
+		for _, ref := range r.refs {
+			if g := t.gatewayOf(r, ref); g != nil {
+				r.parents = append(r.parents, t.attach(r, g, ref))
+			}
+		}
+	}
+}
+
+func convertAll[From, To any](list []From, convert func(From) To) (converted []To) {
+	for _, one := range list {
+		converted = append(converted, convert(one))
+	}
+	return converted
+}
+
+// gatewayOf returns nil unless the parent is a Gateway of the built-in proxy.
+func (t *translator) gatewayOf(r *Route, ref gatewayv1.ParentReference) *Gateway {
+	if ptr.Deref(ref.Group, gatewayv1.GroupName) != gatewayv1.GroupName || ptr.Deref(ref.Kind, "Gateway") != "Gateway" {
+		return nil
+	}
+	namespace := string(ptr.Deref(ref.Namespace, gatewayv1.Namespace(r.GetNamespace())))
+	for _, g := range t.out.Gateways {
+		if g.Object.Namespace == namespace && g.Object.Name == string(ref.Name) {
+			return g
+		}
+	}
+	return nil
+}
+
+func (t *translator) attach(r *Route, g *Gateway, ref gatewayv1.ParentReference) *parent {
+	p := &parent{ref: ref}
+	var selected, admitted bool
+	for _, l := range g.listeners {
+		if ptr.Deref(ref.SectionName, l.spec.Name) != l.spec.Name || ptr.Deref(ref.Port, l.spec.Port) != l.spec.Port {
+			continue
+		}
+		if selected = true; !t.admits(l, r.object) {
+			continue
+		}
+		admitted = true
+		if hosts := l.hostsFor(r.hostnames); len(hosts) > 0 {
+			p.attachments = append(p.attachments, attachment{l, slices.DeleteFunc(hosts, l.isShadowed)})
+		}
+	}
+	switch {
+	case !selected:
+		p.rejected = problem(gatewayv1.RouteReasonNoMatchingParent, "The Gateway has no listener with this name and port")
+	case !admitted:
+		p.rejected = problem(gatewayv1.RouteReasonNotAllowedByListeners, "No listener allows routes of this kind from this namespace")
+	case len(p.attachments) == 0:
+		p.rejected = problem(gatewayv1.RouteReasonNoMatchingListenerHostname, "No listener has one of the route's host names")
+	}
+	return p
+}
+
+// addRoute adds the rules of a route, and sets its status.
+func (t *translator) addRoute(r *Route) {
+	r.Status.Parents = slices.DeleteFunc(slices.Clone(r.Old.Parents), func(s gatewayv1.RouteParentStatus) bool {
+		return s.ControllerName == GatewayController && !slices.ContainsFunc(r.parents, func(p *parent) bool { return reflect.DeepEqual(p.ref, s.ParentRef) })
+	})
+	if len(r.parents) == 0 {
+		return
+	}
+	c := &ruleContext{translator: t, route: r.object}
+	rules, d := r.rules(c), t.newDraft(r.GetNamespace())
+	var rejected *Problem
+	if c.invalidRules > 0 && c.invalidRules == len(rules) {
+		rejected = c.invalid // its requests still get errors, as the API requires
+	}
+	if r.kind == "TLSRoute" {
+		t.addStreams(r, rules, d)
+	} else {
+		var bindings []ingressconfig.Binding
+		t.eachBinding(r, func(_ *listener, b ingressconfig.Binding) bool { bindings = append(bindings, b); return true })
+		for _, rule := range rules {
+			rule.Source, rule.Created, rule.Bindings = r.source(), r.GetCreationTimestamp().Unix(), bindings
+			d.addRoute(rule)
+		}
+	}
+	if err := t.commit(r.GetNamespace(), d); err != nil {
+		rejected = problem("LimitExceeded", sentence(err))
+	}
+	counted := map[*listener]bool{}
+	for _, p := range r.parents {
+		p.rejected = cmp.Or(p.rejected, rejected)
+		t.setParentStatus(r, p, c)
+		for _, a := range p.attachments {
+			if p.rejected == nil && !counted[a.listener] {
+				counted[a.listener] = true
+				a.listener.attached++
+			}
+		}
+	}
+}
+
+// eachBinding calls use once for each binding that a route may have. It rejects the parents for which others have all host names.
+func (t *translator) eachBinding(r *Route, use func(*listener, ingressconfig.Binding) bool) {
+	got := map[ingressconfig.Binding]bool{}
+	for _, p := range r.parents {
+		var wanted, granted int
+		for _, a := range p.attachments {
+			for _, host := range a.hosts {
+				l := a.listener
+				if !l.isUsable() {
+					continue
+				}
+				b := ingressconfig.Binding{Port: l.port, Host: host}
+				if _, seen := got[b]; !seen {
+					got[b] = (l.gateway.HasLoadBalancer || t.mayUse(r.object, host, r.GetNamespace(), l.gateway.Object.Namespace)) && use(l, b)
+				}
+				if wanted++; got[b] {
+					granted++
+				}
+			}
+		}
+		if wanted > 0 && granted == 0 {
+			p.rejected = problem("HostnameConflict", "Other objects have all host names of the route; its events say which")
+		}
+	}
+}
+
+func (t *translator) addStreams(r *Route, rules []ingressconfig.Route, d *draft) {
+	var backends []ingressconfig.Backend
+	for _, rule := range rules {
+		backends = append(backends, rule.Backends...)
+	}
+	t.eachBinding(r, func(l *listener, b ingressconfig.Binding) bool {
+		if !t.claimStream(r.object, b) {
+			return false
+		}
+		if l.terminates() && b.Host != l.host {
+			l.streamHosts = append(l.streamHosts, b.Host)
+		}
+		d.addHost(ingressconfig.Host{Binding: b, Stream: &ingressconfig.Stream{Source: r.source(), Terminate: l.terminates(), Backends: backends}})
+		return true
+	})
+}
+
+func (t *translator) setParentStatus(r *Route, p *parent, c *ruleContext) {
+	i := slices.IndexFunc(r.Status.Parents, func(s gatewayv1.RouteParentStatus) bool {
+		return s.ControllerName == GatewayController && reflect.DeepEqual(p.ref, s.ParentRef)
+	})
+	if i < 0 {
+		i, r.Status.Parents = len(r.Status.Parents), append(r.Status.Parents, gatewayv1.RouteParentStatus{ParentRef: p.ref, ControllerName: GatewayController})
+	}
+	now := []metav1.Condition{condition(gatewayv1.RouteConditionAccepted, p.rejected), condition(gatewayv1.RouteConditionResolvedRefs, c.unresolved)}
+	if c.invalid != nil && p.rejected == nil {
+		now = append(now, metav1.Condition{
+			Type: string(gatewayv1.RouteConditionPartiallyInvalid), Status: metav1.ConditionTrue, Reason: c.invalid.Reason, Message: "Dropped Rule: " + c.invalid.Message,
+		})
+	}
+	r.Status.Parents[i].Conditions = t.conditions(r, r.Status.Parents[i].Conditions, now...)
+}
+
+// ruleContext collects the first problems of a route's rules.
+type ruleContext struct {
+	*translator
+	route               object
+	unresolved, invalid *Problem
+	invalidRules        int
+}
+
+// reject makes a rule respond with an error, because it asks for something that is not supported.
+func (c *ruleContext) reject(rule *ingressconfig.Route, err error) {
+	if rule.Error == nil {
+		rule.Error = errorOf(http.StatusInternalServerError, err)
+		c.invalid = cmp.Or(c.invalid, problem(gatewayv1.RouteReasonUnsupportedValue, sentence(err)))
+		c.invalidRules++
+	}
+}
+
+// backendRef returns a backend that responds with 500 if the reference is invalid, as the API requires.
+func (c *ruleContext) backendRef(ref gatewayv1.BackendRef) ingressconfig.Backend {
+	namespace, name := string(ptr.Deref(ref.Namespace, gatewayv1.Namespace(c.route.GetNamespace()))), string(ref.Name)
+	var b ingressconfig.Backend
+	var reason gatewayv1.RouteConditionReason
+	var err error
+	if kind := ptr.Deref(ref.Kind, "Service"); ptr.Deref(ref.Group, "") != "" || kind != "Service" {
+		reason, err = gatewayv1.RouteReasonInvalidKind, fmt.Errorf("the kind %s is not supported as a backend", kind)
+	} else if err = c.checkGrant(c.route, "Service", namespace, name); err != nil {
+		reason = gatewayv1.RouteReasonRefNotPermitted
+	} else if b, err = c.backend(namespace, name, "", ptr.Deref(ref.Port, 0)); err != nil {
+		reason = gatewayv1.RouteReasonBackendNotFound
+	}
+	if err != nil {
+		b.Error, c.unresolved = errorOf(http.StatusInternalServerError, err), cmp.Or(c.unresolved, problem(reason, sentence(err)))
+	}
+	b.Weight = ptr.Deref(ref.Weight, 1)
+	return b
+}
+
+func (c *ruleContext) tlsRule(from gatewayv1.TLSRouteRule) ingressconfig.Route {
+	return ingressconfig.Route{Backends: convertAll(from.BackendRefs, c.backendRef)}
+}

@@ -1,0 +1,211 @@
+// Package translate turns Ingresses and the objects of Gateway API into the configuration of the ingress proxy, the
+// objects' statuses, and warnings for their owners. It is a pure function of its input.
+//
+// Whatever is wrong with one object only affects that object. A route that cannot get the protection that it asks
+// for responds with an error.
+package translate
+
+import (
+	"cmp"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"skiff/internal/ingressconfig"
+)
+
+// The names by which classes choose the built-in proxy.
+const (
+	IngressController = "skiff.io/ingress"
+	GatewayController = "skiff.io/gateway"
+)
+
+// The ports of Ingresses.
+const (
+	HTTPPort  = 80
+	HTTPSPort = 443
+)
+
+// Input has the cluster's objects, in any order. Translate does not change them.
+type Input struct {
+	Now            time.Time
+	IngressClasses []*networkingv1.IngressClass
+	Ingresses      []*networkingv1.Ingress
+
+	GatewayClasses  []*gatewayv1.GatewayClass
+	Gateways        []*gatewayv1.Gateway
+	HTTPRoutes      []*gatewayv1.HTTPRoute
+	GRPCRoutes      []*gatewayv1.GRPCRoute
+	TLSRoutes       []*gatewayv1.TLSRoute
+	ReferenceGrants []*gatewayv1.ReferenceGrant
+
+	Objects Objects
+	// Previous is that of the last Output.
+	Previous Allocations
+	// ReservedPorts are TCP ports of the nodes that Gateways cannot use.
+	ReservedPorts []int32
+	// LoadBalancers gives each Gateway its own address. Otherwise, only those that ask for one do not share the nodes' addresses.
+	LoadBalancers bool
+}
+
+// Objects finds the objects that others refer to. It returns nil for missing ones.
+type Objects interface {
+	Service(namespace, name string) *corev1.Service
+	Secret(namespace, name string) *corev1.Secret
+	NamespaceLabels(name string) map[string]string
+	// Certificate returns the result of ParseCertificate.
+	Certificate(*corev1.Secret) (*x509.Certificate, error)
+}
+
+// Allocations are the decisions that must not change from one translation to the next.
+type Allocations struct {
+	// Owners has the namespace of each host name.
+	Owners map[string]string
+	// TargetPorts has the ports of the nodes to which load balancers forward.
+	TargetPorts map[GatewayPort]uint16
+}
+
+// GatewayPort is a port of a Gateway.
+type GatewayPort struct {
+	Namespace, Name string
+	Port            int32
+}
+
+// Output is the result of Translate.
+type Output struct {
+	Allocations
+	Ports map[uint16]ingressconfig.Port
+	// Configs has the routes and hosts by namespace.
+	Configs map[string]*ingressconfig.Config
+	// Copies has the users' certificates, by the names that Configs have for them.
+	Copies map[string]*corev1.Secret
+	// Automatic has the certificates that Skiff has to provide, by host name.
+	Automatic map[string]CertificateRequest
+
+	// Ingresses are those of the built-in proxy.
+	Ingresses []*networkingv1.Ingress
+	// Classes, Gateways and Routes have the wanted statuses.
+	Classes  []Class
+	Gateways []*Gateway
+	Routes   []*Route
+
+	Warnings []Warning
+	// Expiry is when the next certificate of a user expires, or zero.
+	Expiry time.Time
+}
+
+// CertificateRequest asks for a certificate.
+type CertificateRequest struct {
+	// Object gets the events.
+	Object corev1.ObjectReference
+	// Public allows ACME.
+	Public bool
+}
+
+// Warning is for an event.
+type Warning struct {
+	Object          corev1.ObjectReference
+	Reason, Message string
+}
+
+// translator has the state of one translation.
+type translator struct {
+	Input
+	out *Output
+	// usage is by namespace.
+	usage map[string]*usage
+	// guests has the namespaces that may use a host name of another one.
+	guests map[ownedHost][]string
+	// paths and streams have the source that has got each of them.
+	paths   map[hostPath]ingressconfig.Source
+	streams map[ingressconfig.Binding]ingressconfig.Source
+}
+
+// Translate returns the configuration for the objects.
+func Translate(in Input) *Output {
+	t := &translator{
+		Input: in, usage: map[string]*usage{}, guests: map[ownedHost][]string{},
+		paths: map[hostPath]ingressconfig.Source{}, streams: map[ingressconfig.Binding]ingressconfig.Source{},
+		out: &Output{
+			Allocations: Allocations{Owners: map[string]string{}, TargetPorts: map[GatewayPort]uint16{}},
+			Ports:       map[uint16]ingressconfig.Port{}, Configs: map[string]*ingressconfig.Config{},
+			Copies: map[string]*corev1.Secret{}, Automatic: map[string]CertificateRequest{},
+		},
+	}
+	t.selectIngresses()
+	t.acceptGateways()
+	t.attachRoutes()
+	t.assignHosts()
+	for _, ing := range t.out.Ingresses {
+		t.addIngress(ing)
+	}
+	for _, r := range t.out.Routes {
+		t.addRoute(r)
+	}
+	for _, g := range t.out.Gateways {
+		t.addGateway(g)
+	}
+	return t.out
+}
+
+// oldestFirst returns a sorted copy. In conflicts, the oldest object wins.
+func oldestFirst[T metav1.Object](objects []T) []T {
+	return slices.SortedFunc(slices.Values(objects), func(a, b T) int { return compareAge(a, b) })
+}
+
+func compareAge(a, b metav1.Object) int {
+	return cmp.Or(
+		a.GetCreationTimestamp().Compare(b.GetCreationTimestamp().Time),
+		strings.Compare(a.GetNamespace(), b.GetNamespace()), strings.Compare(a.GetName(), b.GetName()),
+	)
+}
+
+// object is an Ingress, a Gateway or a route.
+type object struct {
+	metav1.Object
+	apiVersion, kind string
+}
+
+func (o object) source() ingressconfig.Source {
+	return ingressconfig.Source{Kind: o.kind, Namespace: o.GetNamespace(), Name: o.GetName()}
+}
+
+func (o object) reference() corev1.ObjectReference {
+	return corev1.ObjectReference{APIVersion: o.apiVersion, Kind: o.kind, Namespace: o.GetNamespace(), Name: o.GetName(), UID: o.GetUID()}
+}
+
+const (
+	// maxWarnings limits the warnings for an object, which can have thousands of rules.
+	maxWarnings = 10
+	maxMessage  = 1000
+)
+
+// warn adds a warning, unless the object has it.
+func (t *translator) warn(o object, reason, format string, args ...any) {
+	w := Warning{o.reference(), reason, truncate(fmt.Sprintf(format, args...))}
+	own := t.out.Warnings[max(0, len(t.out.Warnings)-maxWarnings):]
+	if !slices.Contains(own, w) && (len(own) < maxWarnings || own[0].Object != w.Object) {
+		t.out.Warnings = append(t.out.Warnings, w)
+	}
+}
+
+func truncate(message string) string {
+	if len(message) > maxMessage {
+		return strings.ToValidUTF8(message[:maxMessage], "") + "..."
+	}
+	return message
+}
+
+func (t *translator) config(namespace string) *ingressconfig.Config {
+	if t.out.Configs[namespace] == nil {
+		t.out.Configs[namespace] = &ingressconfig.Config{}
+	}
+	return t.out.Configs[namespace]
+}

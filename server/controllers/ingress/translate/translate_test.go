@@ -1,0 +1,228 @@
+package translate
+
+import (
+	"cmp"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/tools/txtar"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/keyutil"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+	"sigs.k8s.io/yaml"
+
+	"skiff/internal/ingressconfig"
+	"skiff/server/reconcile/controllertest"
+)
+
+var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// cluster is the input of a test.
+type cluster struct {
+	*testing.T
+	Input
+	secrets map[string]*corev1.Secret
+	count   int
+}
+
+func newCluster(t *testing.T) *cluster {
+	c := &cluster{T: t, secrets: map[string]*corev1.Secret{}, Input: Input{Now: now, ReservedPorts: []int32{6443}}}
+	c.Objects = c
+	c.add(`{kind: IngressClass, metadata: {name: skiff, annotations: {ingressclass.kubernetes.io/is-default-class: "true"}}, spec: {controller: skiff.io/ingress}}`)
+	c.add(`{kind: GatewayClass, metadata: {name: skiff}, spec: {controllerName: skiff.io/gateway}}`)
+	return c
+}
+
+// Service finds web, with port 80, and external in each namespace.
+func (*cluster) Service(_, name string) *corev1.Service {
+	return map[string]*corev1.Service{
+		"web":      {Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Name: "http", Port: 80}}}},
+		"external": {Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, Ports: []corev1.ServicePort{{Port: 80}}}},
+	}[name]
+}
+
+func (c *cluster) Secret(namespace, name string) *corev1.Secret          { return c.secrets[namespace+"/"+name] }
+func (*cluster) NamespaceLabels(string) map[string]string                { return nil }
+func (*cluster) Certificate(s *corev1.Secret) (*x509.Certificate, error) { return ParseCertificate(s) }
+
+func decode[T any, P interface {
+	*T
+	metav1.Object
+}](c *cluster, manifest string, list []P) []P {
+	o := P(new(T))
+	if err := yaml.UnmarshalStrict([]byte(manifest), o); err != nil {
+		c.Fatalf("%v in %s", err, manifest)
+	}
+	c.count++
+	o.SetNamespace(cmp.Or(o.GetNamespace(), "shop"))
+	o.SetCreationTimestamp(metav1.NewTime(time.Unix(int64(c.count), 0)))
+	return append(list, o)
+}
+
+// add adds an object that is newer than all others, by default in the namespace shop. WEB stands for a backend of an Ingress,
+// and nginx/ for the prefix of annotations.
+func (c *cluster) add(manifest string) {
+	manifest = strings.NewReplacer("WEB", "{service: {name: web, port: {number: 80}}}", "nginx/", annotationPrefix).Replace(manifest)
+	var kind metav1.TypeMeta
+	_ = yaml.Unmarshal([]byte(manifest), &kind) // decode reports errors
+	switch kind.Kind {
+	case "IngressClass":
+		c.IngressClasses = decode[networkingv1.IngressClass](c, manifest, c.IngressClasses)
+	case "GatewayClass":
+		c.GatewayClasses = decode[gatewayv1.GatewayClass](c, manifest, c.GatewayClasses)
+	case "Gateway":
+		c.Gateways = decode[gatewayv1.Gateway](c, manifest, c.Gateways)
+	case "HTTPRoute":
+		c.HTTPRoutes = decode[gatewayv1.HTTPRoute](c, manifest, c.HTTPRoutes)
+	case "TLSRoute":
+		c.TLSRoutes = decode[gatewayv1.TLSRoute](c, manifest, c.TLSRoutes)
+	case "Secret":
+		s := decode[corev1.Secret](c, manifest, nil)[0]
+		c.secrets[s.Namespace+"/"+s.Name], s.Data = s, c.secretData(s.StringData)
+	default:
+		c.Ingresses = decode[networkingv1.Ingress](c, manifest, c.Ingresses)
+	}
+}
+
+// secretData generates a certificate for the key host, with the flaw that the key flaw names.
+func (c *cluster) secretData(from map[string]string) map[string][]byte {
+	if from["host"] == "" {
+		return map[string][]byte{PasswordsKey: []byte(from[PasswordsKey])}
+	}
+	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	template := &x509.Certificate{DNSNames: []string{from["host"]}, NotAfter: now.Add(time.Hour)}
+	if from["flaw"] == "expired" {
+		template.NotAfter = now
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		c.Fatal(err)
+	}
+	if from["flaw"] == "key" {
+		key, _ = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	}
+	encoded, _ := keyutil.MarshalPrivateKeyToPEM(key)
+	return map[string][]byte{corev1.TLSCertKey: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), corev1.TLSPrivateKeyKey: encoded}
+}
+
+// TestScripts translates the objects in the comment of each archive, which are separated by empty lines, and compares the file output.
+func TestScripts(t *testing.T) {
+	controllertest.Each(t, "testdata", func(t *testing.T, ar *txtar.Archive) {
+		c := newCluster(t)
+		for manifest := range strings.SplitSeq(strings.TrimSpace(string(ar.Comment)), "\n\n") {
+			c.add(manifest)
+		}
+		if err := controllertest.Compare(ar, "output", describe(Translate(c.Input))); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// describe has a line for each host, route, warning and false condition. It leaves out what most routes have.
+func describe(out *Output) string {
+	var lines []string
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	names := []string{`"`, "", `{"namespace":"shop","service":"web","port":"http","weight":1}`, "WEB", `,"timeouts":{"response":60000000000}`, ""}
+	for name, s := range out.Copies {
+		names = append(names, name, "secret "+s.Name)
+	}
+	for host, r := range out.Automatic {
+		names = append(names, ingressconfig.CertificateName(host), map[bool]string{true: "ACME", false: "own CA"}[r.Public])
+	}
+	compact := func(v any) string {
+		data, _ := json.Marshal(v)
+		return strings.ReplaceAll(strings.NewReplacer(names[2:]...).Replace(string(data)), names[0], names[1])
+	}
+	for _, namespace := range slices.Sorted(maps.Keys(out.Configs)) {
+		for _, h := range out.Configs[namespace].Hosts {
+			add("host %s", compact(h))
+		}
+		for _, r := range out.Configs[namespace].Routes {
+			_, rest, _ := strings.Cut(compact(r), "matches:")
+			add("%s %v %s", r.Source, r.Bindings, strings.TrimSuffix(rest, "}"))
+		}
+	}
+	for _, w := range out.Warnings {
+		add("%s/%s: %s: %s", w.Object.Namespace, w.Object.Name, w.Reason, w.Message)
+	}
+	problems := func(of string, conditions []metav1.Condition) {
+		for _, c := range conditions {
+			if c.Reason != c.Type {
+				add("%s: %s=%s: %s: %s", of, c.Type, c.Status, c.Reason, c.Message)
+			}
+		}
+	}
+	for _, g := range out.Gateways {
+		status := g.Status(nil, nil)
+		problems(g.Object.Name, status.Conditions)
+		for _, l := range status.Listeners {
+			problems(g.Object.Name+"/"+string(l.Name), l.Conditions[:2])
+		}
+	}
+	for _, r := range out.Routes {
+		for _, p := range r.Status.Parents {
+			problems(r.GetName(), p.Conditions)
+		}
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+func site(namespace, host string) string {
+	return fmt.Sprintf("{metadata: {namespace: %s, name: %[2]s}, spec: {rules: [{host: %[2]s}], defaultBackend: WEB}}", namespace, host)
+}
+
+// TestOwnerStays checks that an older Ingress cannot be edited to take a host.
+func TestOwnerStays(t *testing.T) {
+	c := newCluster(t)
+	c.add(site("thief", "thief.test"))
+	c.add(site("shop", "shop.test"))
+	c.Previous = Translate(c.Input).Allocations
+	c.Ingresses[0].Spec.Rules[0].Host = "shop.test"
+	if owner := Translate(c.Input).Owners["shop.test"]; owner != "shop" {
+		t.Errorf("the owner is %q", owner)
+	}
+	c.Ingresses = c.Ingresses[:1]
+	if owner := Translate(c.Input).Owners["shop.test"]; owner != "thief" {
+		t.Errorf("after the owner has left, it is %q", owner)
+	}
+}
+
+// TestLimits checks that the configuration of a namespace fits into a Secret, and that others are served.
+func TestLimits(t *testing.T) {
+	c := newCluster(t)
+	for n := range 1200 {
+		c.add(site("greedy", fmt.Sprintf("%s.n%d.test", strings.Repeat("a.", 115)+"a", n)))
+	}
+	c.add(site("shop", "shop.test"))
+	out := Translate(c.Input)
+	size := len(out.Configs["greedy"].Encode()[ingressconfig.ConfigKey])
+	if size > corev1.MaxSecretSize || len(out.Configs["greedy"].Routes) == 0 || len(out.Configs["shop"].Routes) != 1 || out.Warnings[0].Reason != "LimitExceeded" {
+		t.Errorf("%d bytes, %d and %d routes, first warning: %v", size, len(out.Configs["greedy"].Routes), len(out.Configs["shop"].Routes), out.Warnings[0])
+	}
+}
+
+func TestTargetPorts(t *testing.T) {
+	c := newCluster(t)
+	c.LoadBalancers = true
+	for i, name := range []string{"a", "b", "c"} {
+		c.add("{kind: Gateway, metadata: {name: " + name + "}, spec: {gatewayClassName: skiff, listeners: [{name: l, protocol: HTTP, port: 80}]}}")
+		c.Gateways = c.Gateways[max(0, i-1):]
+		c.Previous = Translate(c.Input).Allocations
+	}
+	// c does not get the port of a, which has just been deleted.
+	if want := map[GatewayPort]uint16{{"shop", "b", 80}: 10401, {"shop", "c", 80}: 10402}; !maps.Equal(c.Previous.TargetPorts, want) {
+		t.Errorf("the ports are %v", c.Previous.TargetPorts)
+	}
+}
