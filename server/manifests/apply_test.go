@@ -18,7 +18,7 @@ func applyText(t *testing.T, s *script, text string) (outcome, *unstructured.Uns
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds, err := servedKinds(s.client.Discovery())
+	kinds, err := servedKinds(t.Context(), s.client.Discovery())
 	if err != nil {
 		t.Fatal(err)
 	}

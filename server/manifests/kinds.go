@@ -1,6 +1,7 @@
 package manifests
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -22,8 +23,8 @@ type kinds struct {
 	unknown map[schema.GroupVersion]error
 }
 
-func servedKinds(d discovery.DiscoveryInterface) (*kinds, error) {
-	groups, lists, err := d.ServerGroupsAndResources()
+func servedKinds(ctx context.Context, d discovery.DiscoveryInterfaceWithContext) (*kinds, error) {
+	groups, lists, err := d.ServerGroupsAndResourcesWithContext(ctx)
 	k := &kinds{}
 	if failed := (*discovery.ErrGroupDiscoveryFailed)(nil); errors.As(err, &failed) {
 		k.unknown = failed.Groups

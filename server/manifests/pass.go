@@ -68,7 +68,7 @@ func (p *syncState) run(ctx context.Context) error {
 	if len(files) == 0 && len(p.recorded) == 0 {
 		return nil
 	}
-	if p.kinds, err = servedKinds(p.Client.Discovery()); err != nil {
+	if p.kinds, err = servedKinds(ctx, p.Client.Discovery()); err != nil {
 		return err
 	}
 	found := p.resolve(files)

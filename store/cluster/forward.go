@@ -166,11 +166,11 @@ func (s *Store) handleRequest(ctx context.Context, kind byte, body []byte) ([]by
 	}
 	switch kind {
 	case kindAdd:
-		return nil, s.handleAdd(body)
+		return nil, s.handleAdd(ctx, body)
 	case kindRemove:
-		return nil, s.handleRemove(body)
+		return nil, s.handleRemove(ctx, body)
 	case kindRevision:
-		revision, err := s.verifiedRevision()
+		revision, err := s.verifiedRevision(ctx)
 		s.broadcaster.notifyNow()
 		return binary.BigEndian.AppendUint64(nil, uint64(revision)), err
 	}

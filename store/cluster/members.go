@@ -210,7 +210,7 @@ func (s *Store) parseMember(body []byte) (memberRequest, error) {
 }
 
 // handleAdd implements Add on the leader.
-func (s *Store) handleAdd(body []byte) error {
+func (s *Store) handleAdd(ctx context.Context, body []byte) error {
 	m, err := s.parseMember(body)
 	if err != nil {
 		return err
@@ -222,13 +222,13 @@ func (s *Store) handleAdd(body []byte) error {
 		case !m.Empty && string(had.Address) == m.Address:
 			return nil
 		case m.Empty && string(had.Address) != m.Address:
-			if st, err := s.queryStatus(context.Background(), had.Address); err == nil && st.ID == m.ID {
+			if st, err := s.queryStatus(ctx, had.Address); err == nil && st.ID == m.ID {
 				return fmt.Errorf("the name %s is taken by the server at %s: choose another one", m.ID, had.Address)
 			}
 		}
 		if m.Empty {
 			// The new server does not know the votes of the old one.
-			if err := s.raft.RemoveServer(had.ID, 0, changeTimeout).Error(); err != nil {
+			if err := s.removeServer(ctx, had.ID); err != nil {
 				return proposeError(err)
 			}
 		}
@@ -237,7 +237,10 @@ func (s *Store) handleAdd(body []byte) error {
 		return rpc.Refusedf("server %s no longer belongs to the cluster: remove its data directory before it joins again", m.ID)
 	}
 	// A voter keeps its vote.
-	if err := s.raft.AddNonvoter(raft.ServerID(m.ID), raft.ServerAddress(m.Address), 0, changeTimeout).Error(); err != nil {
+	add := func() raft.Future {
+		return s.raft.AddNonvoter(raft.ServerID(m.ID), raft.ServerAddress(m.Address), 0, changeTimeout)
+	}
+	if err := s.await(ctx, add); err != nil {
 		return proposeError(err)
 	}
 	s.health.wake()
@@ -245,7 +248,7 @@ func (s *Store) handleAdd(body []byte) error {
 }
 
 // handleRemove implements Remove on the leader.
-func (s *Store) handleRemove(body []byte) error {
+func (s *Store) handleRemove(ctx context.Context, body []byte) error {
 	m, err := s.parseMember(body)
 	if err != nil {
 		return err
@@ -258,15 +261,19 @@ func (s *Store) handleRemove(body []byte) error {
 	}
 	if m.ID == s.id.Node {
 		// The next leader removes this one.
-		if err := s.raft.LeadershipTransfer().Error(); err != nil {
+		if err := s.await(ctx, s.raft.LeadershipTransfer); err != nil {
 			return fmt.Errorf("transfer leadership: %w", err)
 		}
 		return rpc.ErrNotLeader
 	}
-	if err := s.raft.RemoveServer(raft.ServerID(m.ID), 0, changeTimeout).Error(); err != nil {
+	if err := s.removeServer(ctx, raft.ServerID(m.ID)); err != nil {
 		return proposeError(err)
 	}
 	return nil
+}
+
+func (s *Store) removeServer(ctx context.Context, id raft.ServerID) error {
+	return s.await(ctx, func() raft.Future { return s.raft.RemoveServer(id, 0, changeTimeout) })
 }
 
 // checkRemoval returns an error if the cluster would not work without the server id.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -95,6 +96,29 @@ func (s *Store) setHeartbeatInterval(leads bool) {
 	})
 	if err != nil {
 		s.log.Warn("cannot change how often heartbeats are sent", "err", err)
+	}
+}
+
+// await makes a request of raft, and waits for the result until ctx ends or the store is closed. It is for the
+// goroutines that Close does not wait for before it shuts raft down.
+//
+// Raft never answers what is still in one of its buffered channels at that time, and its main loop answers nothing
+// while it waits for the disk (VerifyLeader in api.go, dispatchLogs in raft.go).
+func (s *Store) await(ctx context.Context, request func() raft.Future) error {
+	select {
+	case <-s.closing:
+		return raft.ErrRaftShutdown
+	default:
+	}
+	result := make(chan error, 1)
+	go func() { result <- request().Error() }()
+	select {
+	case err := <-result:
+		return err
+	case <-s.closing:
+		return raft.ErrRaftShutdown
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 

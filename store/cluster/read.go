@@ -113,7 +113,7 @@ func (s *Store) leaderRevision() (int64, error) {
 		}
 		var revision int64
 		if who.local {
-			revision, err = s.verifiedRevision()
+			revision, err = s.verifiedRevision(ctx)
 		} else {
 			revision, err = s.fetchRevision(ctx, who)
 		}
@@ -128,9 +128,9 @@ func (s *Store) leaderRevision() (int64, error) {
 }
 
 // verifiedRevision returns this server's revision if a majority still follows it.
-func (s *Store) verifiedRevision() (int64, error) {
+func (s *Store) verifiedRevision(ctx context.Context) (int64, error) {
 	revision := s.Revision()
-	err := s.raft.VerifyLeader().Error()
+	err := s.await(ctx, s.raft.VerifyLeader)
 	switch {
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return 0, store.ErrClosed

@@ -1,11 +1,16 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/hashicorp/raft"
+
+	"skiff/store"
 	"skiff/store/rpc"
 )
 
@@ -25,6 +30,31 @@ func TestAskedAfterEnd(t *testing.T) {
 			if _, err := s.appendEntry([]byte("never read")); !errors.Is(err, rpc.ErrNotLeader) {
 				t.Fatalf("got %v, want that this server does not lead", err)
 			}
+			if _, err := s.verifiedRevision(t.Context()); !errors.Is(err, store.ErrClosed) {
+				t.Fatalf("got %v, want that the store is closed", err)
+			}
+		}
+	})
+}
+
+// blockedFuture is a request that raft does not answer until it is closed.
+type blockedFuture chan struct{}
+
+func (f blockedFuture) Error() error { <-f; return nil }
+
+func TestAwaitUnanswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		closing, future := make(chan struct{}), make(blockedFuture)
+		defer close(future)
+		s, request := &Store{closing: closing}, func() raft.Future { return future }
+		ctx, cancel := context.WithTimeoutCause(t.Context(), leaderWait, store.ErrUnavailable)
+		defer cancel()
+		if err := s.await(ctx, request); !errors.Is(err, store.ErrUnavailable) {
+			t.Errorf("after the timeout: got %v", err)
+		}
+		time.AfterFunc(time.Second, func() { close(closing) })
+		if err := s.await(t.Context(), request); !errors.Is(err, raft.ErrRaftShutdown) {
+			t.Errorf("after Close: got %v", err)
 		}
 	})
 }

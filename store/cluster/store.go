@@ -63,10 +63,12 @@ type Store struct {
 	// removed is set once this server is known to have been removed from the cluster.
 	removed atomic.Bool
 
-	stop context.CancelFunc
-	done sync.WaitGroup
-	once sync.Once
-	err  error
+	// closing is closed by stop.
+	closing <-chan struct{}
+	stop    context.CancelFunc
+	done    sync.WaitGroup
+	once    sync.Once
+	err     error
 }
 
 var _ store.Store = (*Store)(nil)
@@ -78,11 +80,12 @@ func Open(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{cfg: cfg, log: cfg.Logger, metrics: newMetrics(), health: serverHealth{wakeup: make(chan struct{}, 1)}}
+	ctx, stop := context.WithCancel(context.Background())
+	s.closing, s.stop = ctx.Done(), stop
 	if err := s.open(); err != nil {
+		stop()
 		return nil, errors.Join(fmt.Errorf("open the store in %s: %w", cfg.Dir, err), s.release())
 	}
-	ctx, stop := context.WithCancel(context.Background())
-	s.stop = stop
 	s.run(ctx)
 	if s.isSingleServer() && s.isMember(s.self()) { // false if the last other server has removed this one
 		s.checkLeaderNow()

@@ -62,7 +62,7 @@ func (s scaleFinder) find(ctx context.Context, ns string, ref *metav1.OwnerRefer
 
 // findScale reads the size of any controller that has a scale subresource, such as a custom resource.
 func (s scaleFinder) findScale(ctx context.Context, ns string, kind schema.GroupVersionKind, ref *metav1.OwnerReference) (int32, types.UID, error) {
-	list, err := s.client.Discovery().ServerResourcesForGroupVersion(kind.GroupVersion().String())
+	list, err := s.client.Discovery().ServerResourcesForGroupVersionWithContext(ctx, kind.GroupVersion().String())
 	if apierrors.IsNotFound(err) {
 		list = &metav1.APIResourceList{}
 	} else if err != nil {

@@ -36,7 +36,7 @@ import (
 
 // Config contains the collector's dependencies.
 type Config struct {
-	Discovery discovery.DiscoveryInterface
+	Discovery discovery.DiscoveryInterfaceWithContext
 	// DiscoveryChanged, if not nil, receives a value when an aggregated API server has other resources.
 	DiscoveryChanged <-chan struct{}
 	// Aggregated, if not nil, reports whether an aggregated API server serves a group version.

@@ -122,11 +122,11 @@ var ignoredResources = map[schema.GroupResource]bool{
 // discover starts a monitor for each resource that needs one, and stops the monitors of resources
 // that are no longer served. firsts is the last result of Usage.Poll.
 func (c *collector) discover(ctx context.Context, wg *sync.WaitGroup, enqueue reconcile.Enqueue, firsts int64) error {
-	_, lists, err := c.Discovery.ServerGroupsAndResources()
+	_, lists, err := c.Discovery.ServerGroupsAndResourcesWithContext(ctx)
 	if len(lists) == 0 {
 		return err
 	}
-	preferred, perr := c.Discovery.ServerPreferredResources()
+	preferred, perr := c.Discovery.ServerPreferredResourcesWithContext(ctx)
 	if err == nil {
 		err = perr
 	}

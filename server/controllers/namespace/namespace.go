@@ -116,7 +116,7 @@ func (r *reconciler) finalize(ctx context.Context, ns *corev1.Namespace) error {
 // terminated.
 func (r *reconciler) deleteAllContent(ctx context.Context, ns *corev1.Namespace) *findings {
 	rep := &findings{remaining: map[schema.GroupVersionResource]int{}, finalizers: map[string]int{}}
-	lists, err := r.client.Discovery().ServerPreferredNamespacedResources()
+	lists, err := r.client.Discovery().ServerPreferredNamespacedResourcesWithContext(ctx)
 	if err != nil { // other groups may have been discovered
 		rep.discovery = err
 	}

@@ -49,7 +49,7 @@ func (r *reconciler) syncClaim(ctx context.Context, key string) (reconcile.Resul
 
 // syncPendingClaim handles a claim that accepts any suitable volume.
 func (r *reconciler) syncPendingClaim(ctx context.Context, c *corev1.PersistentVolumeClaim) (reconcile.Result, error) {
-	delayed, err := volume.IsDelayBindingMode(c, r.classes)
+	delayed, err := volume.IsDelayBindingMode(c, r.freshClasses(ctx))
 	if err != nil {
 		return reconcile.Result{}, err
 	}

@@ -15,6 +15,12 @@ import (
 type classLister struct {
 	storagelisters.StorageClassLister
 	client kubernetes.Interface
+	// ctx is for Get, whose signature is that of upstream's helpers.
+	ctx context.Context
+}
+
+func (r *reconciler) freshClasses(ctx context.Context) classLister {
+	return classLister{r.classes, r.client, ctx}
 }
 
 // Get implements StorageClassLister.
@@ -23,7 +29,7 @@ func (l classLister) Get(name string) (*storagev1.StorageClass, error) {
 	if !apierrors.IsNotFound(err) {
 		return class, err
 	}
-	fresh, freshErr := l.client.StorageV1().StorageClasses().Get(context.Background(), name, metav1.GetOptions{})
+	fresh, freshErr := l.client.StorageV1().StorageClasses().Get(l.ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(freshErr) {
 		return nil, err
 	}

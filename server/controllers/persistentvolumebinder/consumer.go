@@ -45,7 +45,7 @@ func (r *reconciler) consumerNode(c *corev1.PersistentVolumeClaim) (*corev1.Node
 
 // provisionOn asks for a new volume on a node, as the scheduler does.
 func (r *reconciler) provisionOn(ctx context.Context, c *corev1.PersistentVolumeClaim, node string) (reconcile.Result, error) {
-	class, err := r.classes.Get(volume.GetPersistentVolumeClaimClass(c))
+	class, err := r.freshClasses(ctx).Get(volume.GetPersistentVolumeClaimClass(c))
 	if err != nil {
 		return reconcile.Result{}, err
 	}

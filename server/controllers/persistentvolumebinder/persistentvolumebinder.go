@@ -63,7 +63,7 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 	r := &reconciler{
 		client: client, events: events, clock: clk, builtIn: builtIn,
 		claims: claim.Informer().GetIndexer(), volumes: vol.Informer().GetIndexer(), pods: pod.Informer().GetIndexer(),
-		classes: classLister{class.Lister(), client}, nodes: node.Lister(),
+		classes: class.Lister(), nodes: node.Lister(),
 		notices: notices{clock: clk}, placements: placements{clock: clk},
 	}
 	r.wroteClaims, r.wroteVolumes = expectations.New(r.claims), expectations.New(r.volumes)

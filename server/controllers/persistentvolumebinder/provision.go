@@ -38,7 +38,7 @@ func (r *reconciler) provision(ctx context.Context, c *corev1.PersistentVolumeCl
 	if moved, err := r.leaveDeletedNode(ctx, c); moved || err != nil {
 		return reconcile.Result{}, err
 	}
-	class, err := r.classes.Get(volume.GetPersistentVolumeClaimClass(c))
+	class, err := r.freshClasses(ctx).Get(volume.GetPersistentVolumeClaimClass(c))
 	if err != nil {
 		return r.wait(c, corev1.EventTypeWarning, "ProvisioningFailed", err.Error()), nil
 	}

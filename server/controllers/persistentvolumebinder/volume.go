@@ -92,7 +92,7 @@ func (r *reconciler) offer(ctx context.Context, v *corev1.PersistentVolume) erro
 		return nil
 	}
 	// All of these claims have the same class.
-	delayed, err := volume.IsDelayBindingMode(waiting[0], r.classes)
+	delayed, err := volume.IsDelayBindingMode(waiting[0], r.freshClasses(ctx))
 	if err != nil {
 		return err
 	}

@@ -185,7 +185,7 @@ func (m *apiMetrics) Object(ctx context.Context, namespace string, ref autoscali
 	kind := schema.FromAPIVersionAndKind(ref.APIVersion, ref.Kind)
 	path := []string{"metrics", metric}
 	if kind.Kind != "Namespace" || kind.Group != "" {
-		gvr, err := m.scales.resourceOf(kind)
+		gvr, err := m.scales.resourceOf(ctx, kind)
 		if err != nil {
 			return 0, fmt.Errorf("unable to fetch metrics from custom metrics API: %w", err)
 		}

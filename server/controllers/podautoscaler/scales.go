@@ -36,8 +36,8 @@ func NewConfig(client kubernetes.Interface) Config {
 
 // resourceLister is the part of discovery that apiScales needs.
 type resourceLister interface {
-	ServerResourcesForGroupVersion(groupVersion string) (*metav1.APIResourceList, error)
-	ServerGroups() (*metav1.APIGroupList, error)
+	ServerResourcesForGroupVersionWithContext(ctx context.Context, groupVersion string) (*metav1.APIResourceList, error)
+	ServerGroupsWithContext(ctx context.Context) (*metav1.APIGroupList, error)
 }
 
 // apiScales uses the subresource scale of any resource that has it.
@@ -56,15 +56,15 @@ var builtin = map[schema.GroupKind]schema.GroupVersionResource{
 
 // resourceOf returns the resource of a kind. If its version is not served, as after the upgrade of a
 // custom resource, another one will do.
-func (s *apiScales) resourceOf(kind schema.GroupVersionKind) (schema.GroupVersionResource, error) {
+func (s *apiScales) resourceOf(ctx context.Context, kind schema.GroupVersionKind) (schema.GroupVersionResource, error) {
 	if gvr, ok := builtin[kind.GroupKind()]; ok {
 		return gvr, nil
 	}
-	if gvr, ok := s.lookUp(kind); ok {
+	if gvr, ok := s.lookUp(ctx, kind); ok {
 		return gvr, nil
 	}
-	for _, version := range s.versionsOf(kind.Group) {
-		if gvr, ok := s.lookUp(kind.GroupKind().WithVersion(version.Version)); ok {
+	for _, version := range s.versionsOf(ctx, kind.Group) {
+		if gvr, ok := s.lookUp(ctx, kind.GroupKind().WithVersion(version.Version)); ok {
 			return gvr, nil
 		}
 	}
@@ -72,8 +72,8 @@ func (s *apiScales) resourceOf(kind schema.GroupVersionKind) (schema.GroupVersio
 }
 
 // versionsOf returns the served versions of a group, as far as they can be discovered.
-func (s *apiScales) versionsOf(group string) []metav1.GroupVersionForDiscovery {
-	if list, err := s.discovery.ServerGroups(); err == nil {
+func (s *apiScales) versionsOf(ctx context.Context, group string) []metav1.GroupVersionForDiscovery {
+	if list, err := s.discovery.ServerGroupsWithContext(ctx); err == nil {
 		if i := slices.IndexFunc(list.Groups, func(g metav1.APIGroup) bool { return g.Name == group }); i >= 0 {
 			return list.Groups[i].Versions
 		}
@@ -82,8 +82,8 @@ func (s *apiScales) versionsOf(group string) []metav1.GroupVersionForDiscovery {
 }
 
 // lookUp returns the resource of a kind in exactly its version.
-func (s *apiScales) lookUp(kind schema.GroupVersionKind) (schema.GroupVersionResource, bool) {
-	if list, err := s.discovery.ServerResourcesForGroupVersion(kind.GroupVersion().String()); err == nil {
+func (s *apiScales) lookUp(ctx context.Context, kind schema.GroupVersionKind) (schema.GroupVersionResource, bool) {
+	if list, err := s.discovery.ServerResourcesForGroupVersionWithContext(ctx, kind.GroupVersion().String()); err == nil {
 		i := slices.IndexFunc(list.APIResources, func(r metav1.APIResource) bool { return r.Kind == kind.Kind && !strings.Contains(r.Name, "/") })
 		if i >= 0 {
 			return kind.GroupVersion().WithResource(list.APIResources[i].Name), true
@@ -98,7 +98,7 @@ func (s *apiScales) Get(ctx context.Context, namespace string, ref autoscalingv2
 	if err != nil {
 		return nil, err
 	}
-	gvr, err := s.resourceOf(gv.WithKind(ref.Kind))
+	gvr, err := s.resourceOf(ctx, gv.WithKind(ref.Kind))
 	if err != nil {
 		return nil, err
 	}

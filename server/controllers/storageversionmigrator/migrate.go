@@ -38,7 +38,7 @@ func messageOf(err error) string {
 // migrate takes the next step of a running migration and records it in m's status. The first step
 // notes the current resourceVersion: objects that are written after that need no migration.
 func (r *reconciler) migrate(ctx context.Context, m *migration) error {
-	gvr, err := r.discover(m)
+	gvr, err := r.discover(ctx, m)
 	if err != nil {
 		return err
 	}
@@ -61,8 +61,8 @@ func (r *reconciler) migrate(ctx context.Context, m *migration) error {
 }
 
 // discover returns the preferred version of the migration's resource.
-func (r *reconciler) discover(m *migration) (schema.GroupVersionResource, error) {
-	lists, _ := r.client.Discovery().ServerPreferredResources() // the groups that fail are not listed
+func (r *reconciler) discover(ctx context.Context, m *migration) (schema.GroupVersionResource, error) {
+	lists, _ := r.client.Discovery().ServerPreferredResourcesWithContext(ctx) // the groups that fail are not listed
 	for _, list := range lists {
 		gv, _ := schema.ParseGroupVersion(list.GroupVersion)
 		for _, resource := range list.APIResources {

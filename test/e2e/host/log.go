@@ -54,14 +54,14 @@ func (h *Host) showLog() {
 }
 
 // showStuck shows what a server or agent that did not stop in time was waiting for: the blocked
-// goroutines, and those of its store.
+// goroutines, and those of its store and its controllers.
 func (h *Host) showStuck() {
 	all, err := os.ReadFile(filepath.Join(h.DataDir, "stuck.txt"))
 	if err != nil {
 		return // it has stopped
 	}
 	for one := range strings.SplitSeq(string(all), "\n\n") {
-		if strings.Contains(one, "stopInTime.func") || strings.Contains(one, "cluster.(*Store)") {
+		if strings.Contains(one, "stopInTime.func") || strings.Contains(one, "cluster.(*Store)") || strings.Contains(one, "raft.(*Raft)") || strings.Contains(one, "server/controllers") {
 			h.t.Logf("%s did not stop, because of:\n%s", h.Name, one)
 		}
 	}
