@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"hash/crc32"
 	"net/netip"
 	"slices"
 	"strings"
@@ -97,6 +98,35 @@ func peersChain(d networkpolicy.Direction, peers []Branch[netip.Addr]) *Chain {
 	if len(peers) == 2 && peers[0].Range == everyone[0] && peers[1].Range == everyone[1] && peers[0].Next.Name == peers[1].Next.Name {
 		return peers[0].Next
 	}
+	if len(peers) > maxFlatPeers {
+		peers = groupPeers(d, peers)
+	}
+	return flatPeersChain(d, peers)
+}
+
+// A chain never changes, so each new pod would replace all peers of the chains that select it. Long
+// lists therefore have two levels, and a change only replaces one group and the list of groups.
+const (
+	maxFlatPeers = 256
+	// A group has minGroup peers, and on average groupSpread more.
+	minGroup, groupSpread = 16, 48
+)
+
+// groupPeers returns a branch for each group. Where a group ends depends on the addresses, not on
+// their positions, so that a new peer leaves the other groups as they are.
+func groupPeers(d networkpolicy.Direction, peers []Branch[netip.Addr]) (groups []Branch[netip.Addr]) {
+	start := 0
+	for i, b := range peers {
+		lastOfFamily := i == len(peers)-1 || peers[i+1].First.Is4() != b.First.Is4()
+		if lastOfFamily || i+1-start >= minGroup && crc32.ChecksumIEEE(b.First.AsSlice())%groupSpread == 0 {
+			groups = append(groups, Branch[netip.Addr]{Range[netip.Addr]{peers[start].First, b.Last}, flatPeersChain(d, peers[start:i+1])})
+			start = i + 1
+		}
+	}
+	return groups
+}
+
+func flatPeersChain(d networkpolicy.Direction, peers []Branch[netip.Addr]) *Chain {
 	var keys []byte
 	for _, b := range peers {
 		keys = append(b.Last.AppendTo(append(b.First.AppendTo(keys), '-')), ',')

@@ -94,6 +94,7 @@ func lookups(c *Chain) (most int) {
 	return 1 + most
 }
 
+// TestThousandPolicies checks that they only add the lookup of the peer's group.
 func TestThousandPolicies(t *testing.T) {
 	c, pods := New(), []*networkpolicy.Pod{webPod("shop", 1), webPod("shop", 2)}
 	var first int
@@ -106,8 +107,65 @@ func TestThousandPolicies(t *testing.T) {
 	}
 	rules, tooComplex := c.Compile(pods)
 	one, other := rules[networkpolicy.Ingress][addr(1)], rules[networkpolicy.Ingress][addr(2)]
-	if len(tooComplex) > 0 || lookups(one) != first || one.Name != other.Name {
+	if len(tooComplex) > 0 || lookups(one) != first+1 || one.Name != other.Name {
 		t.Errorf("too complex: %d; %d lookups, and %d with one policy; the pods have the chains %s and %s", len(tooComplex), lookups(one), first, one.Name, other.Name)
+	}
+}
+
+// TestManyPeers checks each address in and between grouped peers, and that one more peer replaces few branches.
+func TestManyPeers(t *testing.T) {
+	c, pods := New(), []*networkpolicy.Pod{webPod("shop", 1)}
+	addresses := func(n int) []netip.Addr {
+		return []netip.Addr{addr(n), netip.AddrFrom16([16]byte{0: 0xfd, 14: byte(n >> 8), 15: byte(n)})}
+	}
+	compile := func(name string, from, to int) *Chain {
+		var rules []networkpolicy.Rule
+		for n := from; n < to; n += 4 {
+			for _, a := range addresses(n) {
+				rules = append(rules, allow(netip.PrefixFrom(a, a.BitLen()), 80))
+			}
+		}
+		c.Set(name, ingressPolicy("shop", name, rules...))
+		compiled, _ := c.Compile(pods)
+		return compiled[networkpolicy.Ingress][addr(1)]
+	}
+	before := compile("many", 1000, 9000)
+	for n := 990; n < 9010; n++ {
+		for _, a := range addresses(n) {
+			if got, want := evaluate(before, a, PortOf(6, 80)) == networkpolicy.Allow, n >= 1000 && n < 9000 && n%4 == 0; got != want {
+				t.Fatalf("%s: allowed is %t", a, got)
+			}
+		}
+	}
+	known := map[string]bool{}
+	if all, added := newPeers(before, known), newPeers(compile("one", 1002, 1003), known); added == 0 || added > all/8 {
+		t.Errorf("one more peer has replaced %d of %d branches", added, all)
+	}
+}
+
+// newPeers counts the branches for peers in the chains that are not known, and adds these to known.
+func newPeers(c *Chain, known map[string]bool) (n int) {
+	if known[c.Name] {
+		return 0
+	}
+	known[c.Name], n = true, len(c.Peers)
+	c.Children(func(child *Chain) { n += newPeers(child, known) })
+	return n
+}
+
+// BenchmarkCompile changes one of 1,000 policies of a pod.
+func BenchmarkCompile(b *testing.B) {
+	c, pods := New(), []*networkpolicy.Pod{webPod("shop", 1)}
+	set := func(n int) {
+		c.Set(fmt.Sprint(n), ingressPolicy("shop", fmt.Sprint(n), allow(netip.PrefixFrom(addr(1000+2*n), 32), uint16(1000+n))))
+	}
+	for n := range 1000 {
+		set(n)
+	}
+	b.ReportAllocs()
+	for b.Loop() {
+		set(0)
+		c.Compile(pods)
 	}
 }
 
