@@ -147,7 +147,7 @@ func (p proxyBench) await(proxy *webProxy) {
 	}
 }
 
-var wrkResult = regexp.MustCompile(`(?s)50%\s+(\S+).*99%\s+(\S+)\s+(\d+) requests in.*Requests/sec:\s+(\S+)`)
+var wrkResult = regexp.MustCompile(`(?s)\s50%\s+(\S+).*\s99%\s+(\S+)\s+(\d+) requests in.*Requests/sec:\s+(\S+)`)
 
 func (p proxyBench) load(proxy *webProxy) {
 	before := processorTime(p.B, proxy.pid)

@@ -83,6 +83,7 @@ func (r *reconciler) ensureSecret(ctx context.Context, name string, data map[str
 	} else if maps.EqualFunc(has.Data, data, bytes.Equal) {
 		return nil
 	}
+	r.throttle.wrote(r.Clock.Now(), want.Size())
 	_, err = api.Update(ctx, want, metav1.UpdateOptions{})
 	return err
 }

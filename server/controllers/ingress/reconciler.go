@@ -32,7 +32,8 @@ type reconciler struct {
 	// previous is the last result, nil at first.
 	previous *translate.Output
 	// warned has the warnings that have been reported, and still apply.
-	warned map[translate.Warning]bool
+	warned   map[translate.Warning]bool
+	throttle throttle
 }
 
 func newReconciler(cfg Config) *reconciler {
@@ -68,6 +69,9 @@ func (r *reconciler) controllers() []reconcile.Controller {
 
 // Reconcile implements reconcile.Reconciler. A failed write does not keep it from the others, because a tenant can cause it.
 func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result, error) {
+	if delay := r.throttle.delay(r.Clock.Now()); delay > 0 {
+		return reconcile.Result{RequeueAfter: delay}, nil
+	}
 	out := translate.Translate(r.input())
 	before := r.previous
 	r.previous = out
