@@ -137,7 +137,7 @@ func routeWithoutOwn(to netip.Addr) (best *netlink.Route, err error) {
 	length := -1
 	for i := range routes {
 		r := &routes[i]
-		prefix, ok := prefixOf(r.Dst)
+		prefix, ok := PrefixOf(r.Dst)
 		if !ok { // the default route may have no destination
 			prefix = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 			if to.Is6() {

@@ -52,7 +52,7 @@ func OtherPodNetworks(own string) ([]PodNetwork, error) {
 			return nil, fmt.Errorf("list addresses of %s: %w", n.Link, err)
 		}
 		for _, a := range addrs {
-			if p, ok := prefixOf(a.IPNet); ok && !p.Addr().IsLinkLocalUnicast() {
+			if p, ok := PrefixOf(a.IPNet); ok && !p.Addr().IsLinkLocalUnicast() {
 				n.Prefixes = append(n.Prefixes, p)
 			}
 		}

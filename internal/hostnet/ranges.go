@@ -154,7 +154,7 @@ func routedNetworks(foreign map[int]string) (list []network, err error) {
 		if r.Type != unix.RTN_UNICAST || slices.Contains(ownRoutes, r.Protocol) {
 			continue
 		}
-		if prefix, ok := prefixOf(r.Dst); ok && prefix.Bits() >= MinNetworkBits && foreign[linkOf(r)] != "" {
+		if prefix, ok := PrefixOf(r.Dst); ok && prefix.Bits() >= MinNetworkBits && foreign[linkOf(r)] != "" {
 			list = append(list, network{prefix, foreign[linkOf(r)]})
 		}
 	}
@@ -175,27 +175,9 @@ func addressedNetworks(foreign map[int]string) (list []network, err error) {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
 	for _, a := range addrs {
-		if prefix, ok := prefixOf(a.IPNet); ok && foreign[a.LinkIndex] != "" {
+		if prefix, ok := PrefixOf(a.IPNet); ok && foreign[a.LinkIndex] != "" {
 			list = append(list, network{prefix, foreign[a.LinkIndex]})
 		}
 	}
 	return list, nil
-}
-
-func prefixOf(n *net.IPNet) (netip.Prefix, bool) {
-	if n == nil {
-		return netip.Prefix{}, false
-	}
-	addr, ok := netip.AddrFromSlice(n.IP)
-	ones, _ := n.Mask.Size()
-	if !ok {
-		return netip.Prefix{}, false
-	}
-	if v4 := addr.Unmap(); v4 != addr {
-		addr = v4
-		if len(n.Mask) == net.IPv6len {
-			ones -= 96
-		}
-	}
-	return netip.PrefixFrom(addr, ones).Masked(), true
 }

@@ -32,7 +32,7 @@ func PreferMainTable(ranges []netip.Prefix) error {
 	}
 	var errs []error
 	for _, r := range rules {
-		to, ok := prefixOf(r.Dst)
+		to, ok := PrefixOf(r.Dst)
 		if !ok || r.Protocol != uint8(ServiceRoutes) {
 			continue
 		}
@@ -61,7 +61,7 @@ func captured(ranges []netip.Prefix) (list []netip.Prefix, err error) {
 	}
 	for _, p := range ranges {
 		if slices.ContainsFunc(routes, func(r netlink.Route) bool {
-			dst, ok := prefixOf(r.Dst)
+			dst, ok := PrefixOf(r.Dst)
 			return ok && r.Table != unix.RT_TABLE_MAIN && r.Type == unix.RTN_UNICAST && dst.Bits() < MinNetworkBits && dst.Overlaps(p)
 		}) {
 			list = append(list, p)

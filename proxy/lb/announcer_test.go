@@ -121,7 +121,7 @@ func (b *box) receives(when string) {
 func neighbour(t *testing.T, a netip.Addr) *netlink.Neigh {
 	list, err := hostnet.Dump(func() ([]netlink.Neigh, error) { return netlink.NeighList(0, netlink.FAMILY_ALL) })
 	must(t, err)
-	if i := slices.IndexFunc(list, func(n netlink.Neigh) bool { return addrOf(n.IP) == a }); i >= 0 {
+	if i := slices.IndexFunc(list, func(n netlink.Neigh) bool { return hostnet.AddrOf(n.IP) == a }); i >= 0 {
 		return &list[i]
 	}
 	return &netlink.Neigh{}

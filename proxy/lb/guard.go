@@ -10,6 +10,8 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/hostnet"
 )
 
 // The guard is an nftables table per address family, which only exists while there are pool addresses. It
@@ -124,7 +126,7 @@ func readGuard() (addresses []netip.Addr, err error) {
 			return nil, fmt.Errorf("read the nftables table %s: %w", guardTable, err)
 		}
 		for _, e := range elements {
-			addresses = append(addresses, addrOf(e.Key))
+			addresses = append(addresses, hostnet.AddrOf(e.Key))
 		}
 	}
 	slices.SortFunc(addresses, netip.Addr.Compare)

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"skiff/internal/hostnet"
 	"skiff/proxy/service"
 )
 
@@ -79,5 +80,5 @@ func parseSocketAddress(text string) netip.AddrPort {
 	for word := range slices.Chunk(bytes, 4) {
 		binary.NativeEndian.PutUint32(word, binary.BigEndian.Uint32(word))
 	}
-	return netip.AddrPortFrom(addrOf(bytes), uint16(port))
+	return netip.AddrPortFrom(hostnet.AddrOf(bytes), uint16(port))
 }

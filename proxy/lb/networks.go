@@ -46,17 +46,17 @@ func readNetworks() (*networks, error) {
 	}
 	n := &networks{own: map[netip.Addr]bool{}, routers: map[netip.Addr]bool{}}
 	for _, a := range addresses {
-		n.own[addrOf(a.IP)] = true
+		n.own[hostnet.AddrOf(a.IP)] = true
 	}
 	for _, r := range routes {
 		if r.Gw != nil {
-			n.routers[addrOf(r.Gw)] = true
+			n.routers[hostnet.AddrOf(r.Gw)] = true
 		}
 		if r.Dst == nil || r.Gw != nil || r.Via != nil || r.LinkIndex == 0 || r.Type != unix.RTN_UNICAST {
 			continue
 		}
 		if bits, _ := r.Dst.Mask.Size(); bits > 0 {
-			n.routes = append(n.routes, route{netip.PrefixFrom(addrOf(r.Dst.IP), bits), r.LinkIndex, r.Priority})
+			n.routes = append(n.routes, route{netip.PrefixFrom(hostnet.AddrOf(r.Dst.IP), bits), r.LinkIndex, r.Priority})
 		}
 	}
 	slices.SortStableFunc(n.routes, func(a, b route) int { return cmp.Or(b.prefix.Bits()-a.prefix.Bits(), cmp.Compare(a.metric, b.metric)) })
@@ -70,11 +70,6 @@ func Routers() []netip.Addr {
 		return nil
 	}
 	return slices.SortedFunc(maps.Keys(n.routers), netip.Addr.Compare)
-}
-
-func addrOf(ip []byte) netip.Addr {
-	a, _ := netip.AddrFromSlice(ip)
-	return a.Unmap()
 }
 
 // byInterface returns the addresses by the connected interface whose network has them, and those that are

@@ -43,7 +43,7 @@ func unpark(guarded []netip.Addr) (parked []netip.Addr, err error) {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
 	for _, have := range list {
-		a := addrOf(have.IP)
+		a := hostnet.AddrOf(have.IP)
 		if bits, size := have.Mask.Size(); bits != size || have.Flags&unix.IFA_F_PERMANENT != 0 || have.PreferedLft != 0 || !slices.Contains(guarded, a) {
 			continue
 		}

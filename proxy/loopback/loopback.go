@@ -7,7 +7,6 @@ package loopback
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -95,13 +94,13 @@ func routes(cfg Config, lo netlink.Link) (list []*netlink.Route) {
 	for _, p := range cfg.ServiceCIDRs {
 		source := Source(p)
 		list = append(list, &netlink.Route{
-			LinkIndex: lo.Attrs().Index, Dst: ipNet(netip.PrefixFrom(source, source.BitLen())),
+			LinkIndex: lo.Attrs().Index, Dst: hostnet.IPNet(netip.PrefixFrom(source, source.BitLen())),
 			Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL, Scope: netlink.SCOPE_HOST, Protocol: hostnet.ServiceRoutes,
 		})
 	}
 	for _, p := range slices.Concat(cfg.ServiceCIDRs, cfg.Added) {
 		r := &netlink.Route{
-			LinkIndex: lo.Attrs().Index, Dst: ipNet(p),
+			LinkIndex: lo.Attrs().Index, Dst: hostnet.IPNet(p.Masked()),
 			Scope: netlink.SCOPE_LINK, Protocol: hostnet.ServiceRoutes, Priority: hostnet.DefaultMetric(p.Addr()),
 		}
 		for _, a := range cfg.Sources {
@@ -150,13 +149,9 @@ func removeRoutes(match func(*netlink.Route) bool) error {
 }
 
 func hostAddr(a netip.Addr) *netlink.Addr {
-	addr := &netlink.Addr{IPNet: ipNet(netip.PrefixFrom(a, a.BitLen())), Scope: unix.RT_SCOPE_HOST}
+	addr := &netlink.Addr{IPNet: hostnet.IPNet(netip.PrefixFrom(a, a.BitLen())), Scope: unix.RT_SCOPE_HOST}
 	if a.Is6() {
 		addr.Flags = unix.IFA_F_NODAD // until the kernel has looked for duplicates, nothing can listen on it
 	}
 	return addr
-}
-
-func ipNet(p netip.Prefix) *net.IPNet {
-	return &net.IPNet{IP: p.Masked().Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"skiff/internal/hostnet"
 	"skiff/internal/netnstest"
 )
 
@@ -46,7 +47,7 @@ func TestEnsureFollowsTheConfigAndRemoveLeavesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := netlink.AddrAdd(lo, &netlink.Addr{IPNet: ipNet(foreign)}); err != nil {
+	if err := netlink.AddrAdd(lo, &netlink.Addr{IPNet: hostnet.IPNet(foreign)}); err != nil {
 		t.Fatal(err)
 	}
 	dns := netip.MustParseAddr("10.43.0.10")

@@ -90,9 +90,9 @@ func (k *kernelTables) routes() ([]netlink.Route, error) {
 }
 
 func routeOf(r *netlink.Route, names map[int]string) (Route, bool) {
-	dst, ok := prefixOf(r.Dst)
+	dst, ok := hostnet.PrefixOf(r.Dst)
 	out := Route{
-		Dst: dst, Via: addrOf(r.Gw), Dev: names[r.LinkIndex], Src: addrOf(r.Src),
+		Dst: dst, Via: hostnet.AddrOf(r.Gw), Dev: names[r.LinkIndex], Src: hostnet.AddrOf(r.Src),
 		OnLink: r.Flags&int(netlink.FLAG_ONLINK) != 0, Metric: r.Priority, MTU: r.MTU,
 	}
 	return out, ok
@@ -110,7 +110,7 @@ func (k *kernelTables) readLink(s State, l netlink.Link) error {
 		return fmt.Errorf("list addresses of %s: %w", a.Name, err)
 	}
 	for _, addr := range addrs {
-		if p, ok := addressOf(addr.IPNet); ok && !p.Addr().IsLinkLocalUnicast() {
+		if p, ok := hostnet.InterfaceAddrOf(addr.IPNet); ok && !p.Addr().IsLinkLocalUnicast() {
 			s.put(Address{p})
 		}
 	}
@@ -119,7 +119,7 @@ func (k *kernelTables) readLink(s State, l netlink.Link) error {
 		return fmt.Errorf("list neighbours of %s: %w", a.Name, err)
 	}
 	for _, n := range neighbours {
-		if addr := addrOf(n.IP); addr.IsValid() && n.State&netlink.NUD_PERMANENT != 0 {
+		if addr := hostnet.AddrOf(n.IP); addr.IsValid() && n.State&netlink.NUD_PERMANENT != 0 {
 			s.put(Neighbour{Addr: addr, MAC: toMAC(n.HardwareAddr)})
 		}
 	}
@@ -131,7 +131,7 @@ func (k *kernelTables) readLink(s State, l netlink.Link) error {
 		return fmt.Errorf("list forwarding entries of %s: %w", a.Name, err)
 	}
 	for _, f := range forwards {
-		if to := addrOf(f.IP); to.IsValid() {
+		if to := hostnet.AddrOf(f.IP); to.IsValid() {
 			s.put(FDBEntry{MAC: toMAC(f.HardwareAddr), To: to})
 		}
 	}
@@ -167,7 +167,7 @@ func fixedOf(l netlink.Link) string {
 // sourceOf returns the source address of a vxlan link, invalid if it has none.
 func sourceOf(l netlink.Link) netip.Addr {
 	if v, ok := l.(*netlink.Vxlan); ok {
-		return addrOf(v.SrcAddr)
+		return hostnet.AddrOf(v.SrcAddr)
 	}
 	return netip.Addr{}
 }
@@ -180,7 +180,7 @@ func (k *kernelTables) underlay(links []netlink.Link) (Underlay, error) {
 	}
 	prefixes := map[int][]netip.Prefix{}
 	for _, a := range addrs {
-		if p, ok := addressOf(a.IPNet); ok && p.Addr().IsGlobalUnicast() {
+		if p, ok := hostnet.InterfaceAddrOf(a.IPNet); ok && p.Addr().IsGlobalUnicast() {
 			prefixes[a.LinkIndex] = append(prefixes[a.LinkIndex], p)
 		}
 	}
@@ -217,25 +217,6 @@ func (k *kernelTables) defaultLink() (int, error) {
 func toMAC(hw net.HardwareAddr) (m MAC) {
 	copy(m[:], hw)
 	return m
-}
-
-func addrOf(ip net.IP) netip.Addr {
-	a, _ := netip.AddrFromSlice(ip)
-	return a.Unmap()
-}
-
-func addressOf(n *net.IPNet) (netip.Prefix, bool) {
-	if n == nil {
-		return netip.Prefix{}, false
-	}
-	ones, _ := n.Mask.Size()
-	a := addrOf(n.IP)
-	return netip.PrefixFrom(a, ones), a.IsValid()
-}
-
-func prefixOf(n *net.IPNet) (netip.Prefix, bool) {
-	p, ok := addressOf(n)
-	return p.Masked(), ok
 }
 
 func isGone(err error) bool {

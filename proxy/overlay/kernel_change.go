@@ -19,7 +19,7 @@ func (k *kernelTables) Add(i Item) error {
 		return k.addLink(i)
 	case Address:
 		return k.onLink(func(l netlink.Link) error {
-			addr := &netlink.Addr{IPNet: ipNet(i.Prefix)}
+			addr := &netlink.Addr{IPNet: hostnet.IPNet(i.Prefix)}
 			if i.Prefix.Addr().Is6() {
 				addr.Flags = unix.IFA_F_NODAD // no other box can have it
 			}
@@ -55,7 +55,7 @@ func (k *kernelTables) Remove(i Item) error {
 	case Link:
 		err = k.onLink(k.h.LinkDel)
 	case Address:
-		err = k.onLink(func(l netlink.Link) error { return k.h.AddrDel(l, &netlink.Addr{IPNet: ipNet(i.Prefix)}) })
+		err = k.onLink(func(l netlink.Link) error { return k.h.AddrDel(l, &netlink.Addr{IPNet: hostnet.IPNet(i.Prefix)}) })
 	case Peer:
 		err = k.removePeer(i)
 	case FDBEntry:
@@ -64,7 +64,7 @@ func (k *kernelTables) Remove(i Item) error {
 		err = k.onLink(func(l netlink.Link) error { return k.h.NeighDel(i.entry(l)) })
 	case Route:
 		// Do not specify the link, which may have been removed together with the route.
-		err = k.h.RouteDel(&netlink.Route{Dst: ipNet(i.Dst), Priority: i.Metric, Protocol: hostnet.OverlayRoutes})
+		err = k.h.RouteDel(&netlink.Route{Dst: hostnet.IPNet(i.Dst), Priority: i.Metric, Protocol: hostnet.OverlayRoutes})
 	}
 	if isGone(err) {
 		return nil
@@ -147,7 +147,7 @@ func (k *kernelTables) route(r Route, write func(*netlink.Route) error) error {
 		return err
 	}
 	out := &netlink.Route{
-		Dst: ipNet(r.Dst), LinkIndex: l.Attrs().Index, Gw: r.Via.AsSlice(), Src: r.Src.AsSlice(),
+		Dst: hostnet.IPNet(r.Dst), LinkIndex: l.Attrs().Index, Gw: r.Via.AsSlice(), Src: r.Src.AsSlice(),
 		Priority: r.Metric, MTU: r.MTU, Protocol: hostnet.OverlayRoutes,
 	}
 	if r.OnLink {
@@ -179,8 +179,4 @@ func familyOf(a netip.Addr) int {
 		return unix.AF_INET
 	}
 	return unix.AF_INET6
-}
-
-func ipNet(p netip.Prefix) *net.IPNet {
-	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }

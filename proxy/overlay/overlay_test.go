@@ -19,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	fakeclient "k8s.io/client-go/kubernetes/fake"
 
+	"skiff/internal/hostnet"
 	"skiff/internal/informers"
 	"skiff/internal/netnstest"
 )
@@ -229,7 +230,7 @@ func (n node) start(t *testing.T, mode Mode, other node, peer netns.NsHandle) *O
 	lo, err := b.h.LinkByName("lo")
 	b.must(err)
 	b.must(b.h.LinkSetUp(lo))
-	b.must(b.h.AddrAdd(lo, &netlink.Addr{IPNet: ipNet(netip.MustParsePrefix(n.pod() + "/32"))}))
+	b.must(b.h.AddrAdd(lo, &netlink.Addr{IPNet: hostnet.IPNet(netip.MustParsePrefix(n.pod() + "/32"))}))
 	o, err := New(Config{NodeName: n.name, Mode: mode, Link: testLink, ClusterCIDRs: testRanges, Logger: slog.New(slog.DiscardHandler)}, nil)
 	b.must(err)
 	o.kernel = tables
@@ -399,7 +400,7 @@ func Benchmark(b *testing.B) {
 			}
 			for _, err := range []error{
 				tables.h.LinkAdd(eth0), peer(),
-				tables.h.AddrAdd(eth0, &netlink.Addr{IPNet: ipNet(netip.MustParsePrefix("172.16.0.1/16"))}),
+				tables.h.AddrAdd(eth0, &netlink.Addr{IPNet: hostnet.IPNet(netip.MustParsePrefix("172.16.0.1/16"))}),
 			} {
 				if err != nil {
 					b.Fatal(err)

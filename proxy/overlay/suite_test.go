@@ -76,14 +76,14 @@ func (b realBox) setUp(l Uplink) {
 	b.must(b.h.LinkSetMTU(link, l.MTU))
 	b.must(b.h.LinkSetUp(link))
 	for _, p := range l.Prefixes {
-		b.must(b.h.AddrReplace(link, &netlink.Addr{IPNet: ipNet(p)}))
+		b.must(b.h.AddrReplace(link, &netlink.Addr{IPNet: hostnet.IPNet(p)}))
 	}
 }
 
 func (b realBox) foreignRoute(p netip.Prefix) {
 	l, err := b.h.LinkByName("eth0")
 	b.must(err)
-	b.must(b.h.RouteAdd(&netlink.Route{Dst: ipNet(p), LinkIndex: l.Attrs().Index}))
+	b.must(b.h.RouteAdd(&netlink.Route{Dst: hostnet.IPNet(p), LinkIndex: l.Attrs().Index}))
 }
 
 // TestScripts runs each script with the fake and with the real kernel. The files in a script come
@@ -270,7 +270,7 @@ func TestForeignStays(t *testing.T) {
 	eth0, err := b.h.LinkByName("eth0")
 	b.must(err)
 	b.must(b.h.NeighSet(Neighbour{Addr: netip.MustParseAddr("192.0.2.77"), MAC: MAC{2, 0, 0, 0, 0, 7}}.entry(eth0)))
-	service := &netlink.Route{Dst: ipNet(netip.MustParsePrefix("10.43.0.0/16")), LinkIndex: eth0.Attrs().Index, Protocol: hostnet.ServiceRoutes}
+	service := &netlink.Route{Dst: hostnet.IPNet(netip.MustParsePrefix("10.43.0.0/16")), LinkIndex: eth0.Attrs().Index, Protocol: hostnet.ServiceRoutes}
 	b.must(b.h.RouteAdd(service))
 	before := b.foreignState()
 

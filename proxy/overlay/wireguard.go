@@ -20,6 +20,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"skiff/internal/atomicfile"
+	"skiff/internal/hostnet"
 )
 
 const (
@@ -206,13 +207,13 @@ func (k *kernelTables) readDevice(s State) error {
 	for _, p := range d.Peers {
 		var allowed []netip.Prefix
 		for _, n := range p.AllowedIPs {
-			if prefix, ok := prefixOf(&n); ok {
+			if prefix, ok := hostnet.PrefixOf(&n); ok {
 				allowed = append(allowed, prefix)
 			}
 		}
 		peer := Peer{PublicKey: p.PublicKey.String(), Allowed: joinPrefixes(allowed), Alive: time.Since(p.LastHandshakeTime) < alive}
 		if p.Endpoint != nil {
-			peer.Endpoint = netip.AddrPortFrom(addrOf(p.Endpoint.IP), uint16(p.Endpoint.Port))
+			peer.Endpoint = netip.AddrPortFrom(hostnet.AddrOf(p.Endpoint.IP), uint16(p.Endpoint.Port))
 		}
 		s.put(peer)
 	}
@@ -233,7 +234,7 @@ func (k *kernelTables) setPeer(p Peer) error {
 		if err != nil {
 			return err
 		}
-		cfg.AllowedIPs = append(cfg.AllowedIPs, *ipNet(prefix))
+		cfg.AllowedIPs = append(cfg.AllowedIPs, *hostnet.IPNet(prefix))
 	}
 	return k.wg.ConfigureDevice(k.link, wgtypes.Config{Peers: []wgtypes.PeerConfig{cfg}})
 }
