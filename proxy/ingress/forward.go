@@ -35,7 +35,7 @@ type forwarding struct {
 // forward passes the request to an endpoint of the backend, and streams the response.
 func (x *exchange) forward() {
 	target := *x.r.URL
-	if x.rewritePath(&target, x.route.Rewrite.Path); hasDotSegments(target.Path) { // as with /static.. for /static(.*)
+	if x.rewritePath(&target, x.route.Rewrite.Path); hasDotSegments(target.Path) || isAmbiguous(target.Path) { // as with /static.. for /static(.*)
 		x.fail(http.StatusBadRequest, "The path is invalid.")
 		return
 	}

@@ -28,6 +28,8 @@ type exchange struct {
 	// host is in lower case and has no port. path is decoded and normalized. query is parsed on demand.
 	host, path string
 	query      url.Values
+	// regexpSteps is an upper bound for the work that regular expressions have needed.
+	regexpSteps int
 
 	// match and route are nil if there is none. backend is nil until it is chosen.
 	match   *match

@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -29,7 +28,7 @@ type match struct {
 
 type condition struct {
 	ingressconfig.Condition
-	regexp *regexp.Regexp
+	pattern *pattern
 }
 
 // compileRoute passes turn to newUsers.
@@ -39,7 +38,7 @@ func compileRoute(from *ingressconfig.Route, turn chan struct{}) (r *route, err 
 		for _, c := range list {
 			one := condition{Condition: c}
 			if c.Type == ingressconfig.Regexp && err == nil {
-				one.regexp, err = regexp.Compile(c.Value)
+				one.pattern, err = compilePattern(c.Value)
 			}
 			compiled = append(compiled, one)
 		}
@@ -79,11 +78,11 @@ func byPrecedence(a, b *match) int {
 }
 
 func (m *match) matches(x *exchange) bool {
-	if !m.path.matches(x.path) || m.Method != "" && m.Method != x.r.Method {
+	if !m.path.matches(x, x.path) || m.Method != "" && m.Method != x.r.Method {
 		return false
 	}
 	for i := range m.headers {
-		if !slices.ContainsFunc(x.r.Header.Values(m.headers[i].Name), m.headers[i].matches) {
+		if !slices.ContainsFunc(x.r.Header.Values(m.headers[i].Name), func(value string) bool { return m.headers[i].matches(x, value) }) {
 			return false
 		}
 	}
@@ -91,14 +90,14 @@ func (m *match) matches(x *exchange) bool {
 		x.query = x.r.URL.Query()
 	}
 	for i := range m.query {
-		if values := x.query[m.query[i].Name]; len(values) == 0 || !m.query[i].matches(values[0]) {
+		if values := x.query[m.query[i].Name]; len(values) == 0 || !m.query[i].matches(x, values[0]) {
 			return false
 		}
 	}
 	return true
 }
 
-func (c *condition) matches(value string) bool {
+func (c *condition) matches(x *exchange, value string) bool {
 	switch c.Type {
 	case ingressconfig.Exact:
 		return value == c.Value
@@ -108,7 +107,7 @@ func (c *condition) matches(value string) bool {
 	case ingressconfig.StringPrefix:
 		return strings.HasPrefix(value, c.Value)
 	case ingressconfig.Regexp:
-		return c.regexp.MatchString(value)
+		return x.matchString(c.pattern, value)
 	}
 	return false
 }

@@ -78,10 +78,10 @@ func (x *exchange) rewritePath(u *url.URL, rewrite *ingressconfig.PathRewrite) {
 func (x *exchange) expand(u *url.URL, template string) {
 	pathTemplate, queryTemplate, _ := strings.Cut(template, "?")
 	var groups []string
-	if re := x.match.path.regexp; re != nil {
+	if p := x.match.path.pattern; p != nil {
 		// Keep the client's escaping, such as %2F, unless the match depends on decoding.
-		if groups = re.FindStringSubmatch(u.EscapedPath()); groups == nil {
-			groups = re.FindStringSubmatch(x.path)
+		if groups = x.findSubmatch(p, u.EscapedPath()); groups == nil {
+			groups = x.findSubmatch(p, x.path)
 			for i := range groups {
 				groups[i] = escape(groups[i])
 			}

@@ -2,6 +2,8 @@ package ingress
 
 import (
 	"encoding/base64"
+	"io"
+	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -65,6 +67,7 @@ routes:
 	for target, want := range map[string]string{
 		"h/strip": "GET inner / ", "h/strip/a%2Fb?c": "GET inner /a%2Fb?c ", "h/%73trip/a": "GET inner /a ",
 		"h/re/%2F/q": " /x/%2F/q?", "h/%72e/a%20b": " /x/a%20b?", "h/static../admin": "400", "h/static%2e%2e/admin": "400",
+		"h/static..;/admin": "400", "h/static..%5cadmin": "400",
 		"h/re/a%20b%3F&c?d": " /x/a%20b%3F&c?of=a+b%3F%26c&d ",
 		"h:80/old/a?b":      "Location: https://h:8443/new/a?b\n", "[::1]/a?b": "Location: https://[::1]/a?b\n",
 		"h/.well-known/acme-challenge/of-cert-manager": "200 OK",
@@ -135,4 +138,22 @@ func TestSlots(t *testing.T) {
 	if a, b, c := fill(oneNetwork, "shop"), fill(many, "shop"), fill(many, "other"); a != 20 || b != 30 || c != 25 {
 		t.Errorf("one client gets %d slots, further ones get %d, and another namespace %d", a, b, c)
 	}
+}
+
+// TestCostlyRegexps checks that only costly requests wait for their turn.
+func TestCostlyRegexps(t *testing.T) {
+	f := newFixture(t)
+	f.setEndpoints("web", f.backend(echo))
+	f.configure(`routes: [{matches: [{path: {type: Regexp, value: "^/(.*a){15}b"}}]}]`)
+	long := "/" + strings.Repeat("a", 8000) + "b"
+	f.matching <- struct{}{} // another request's turn
+	f.expect(f.ask("GET h/"+strings.Repeat("a", 100)+"b"), "200 OK")
+
+	conn, responses := f.dial("GET " + long + " HTTP/1.1\nHost: h\n\n")
+	f.must(conn.(*net.TCPConn).CloseWrite())
+	if rest, err := io.ReadAll(responses); err != nil || len(rest) > 0 {
+		t.Errorf("a client that has left before its turn got %.40q, %v", rest, err)
+	}
+	<-f.matching
+	f.expect(f.ask("GET h"+long), "200 OK")
 }

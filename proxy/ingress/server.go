@@ -31,7 +31,9 @@ type server struct {
 	connections *connlimit.Limiter
 	requests    *slots
 	// hashing is held while a password is hashed, so that guessing takes at most one core.
-	hashing    chan struct{}
+	hashing chan struct{}
+	// matching is the same for costly regular expressions.
+	matching   chan struct{}
 	selfSigned func() (*tls.Certificate, error)
 	// errorLog receives the errors of net/http, which clients and backends can cause at will.
 	errorLog *log.Logger
@@ -50,7 +52,7 @@ func newServer(cfg Config) *server {
 	limit := capacity()
 	s := &server{
 		cfg: cfg, endpoints: newEndpointCache(cfg), transports: newTransports(),
-		connections: &connlimit.Limiter{Limit: limit}, requests: newSlots(limit), hashing: make(chan struct{}, 1),
+		connections: &connlimit.Limiter{Limit: limit}, requests: newSlots(limit), hashing: make(chan struct{}, 1), matching: make(chan struct{}, 1),
 		selfSigned: sync.OnceValues(newSelfSigned), errorLog: slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug),
 		listeners: map[uint16]*listener{},
 	}
