@@ -143,7 +143,7 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 		localVolumes = l.nodes
 	}
 	list, err := controllers.All(controllers.Deps{
-		LocalVolumes: localVolumes, CustomResources: usage, Dynamic: custom, Definitions: l.crds,
+		LocalVolumes: localVolumes, CustomResources: usage, Dynamic: custom, Definitions: l.crds, StandardDefinitions: cfg.standardDefinitions(),
 		OptionalAPIs: cfg.Enable, Ingress: cfg.Ingress, DisableIngress: cfg.Disabled("ingress"),
 		Client: clientset, Metadata: meta, Informers: l.informers, StartInformers: startInformers, Events: l.events, Clock: clock.RealClock{}, Logger: slog.Default(),
 		RootCA:           l.state.pki.Server.PEM,

@@ -26,8 +26,12 @@ func (l leader) newManifests(handler http.Handler) (reconcile.Controller, error)
 	if err != nil {
 		return reconcile.Controller{}, err
 	}
+	var expected []string
+	for _, s := range l.cfg.standardDefinitions() {
+		expected = append(expected, s.Resource().Group)
+	}
 	return manifests.New(manifests.Config{
-		Dir: filepath.Join(l.cfg.DataDir, "manifests"), Server: l.cfg.NodeName,
+		Dir: filepath.Join(l.cfg.DataDir, "manifests"), Server: l.cfg.NodeName, ExpectedGroups: expected,
 		Client: clientset, Dynamic: objects,
 		Events: l.events.NewRecorder("manifests"), Clock: clock.RealClock{}, Logger: slog.Default(),
 	}), nil

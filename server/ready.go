@@ -36,6 +36,7 @@ func (cp *controlPlane) awaitReady(ctx context.Context, observer Observer) error
 	if !cp.ready(ctx) {
 		return nil
 	}
+	cp.awaitStandardDefinitions(ctx)
 	summary := Summary{
 		URL: cp.addrs.url(), Kubeconfig: cp.cfg.WriteKubeconfig,
 		Token: cp.state.token.Get().String(), TokenFile: cp.cfg.tokenFile().Path(),

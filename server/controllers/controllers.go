@@ -104,6 +104,8 @@ type Deps struct {
 	// Definitions tells which custom resources are served. OptionalAPIs are those of definitions.APIs to install.
 	Definitions  informers.Definitions
 	OptionalAPIs []string
+	// StandardDefinitions are installed as well.
+	StandardDefinitions []definitions.Standard
 
 	// NodeIPAM configures the pod address ranges, ServiceCIDRs those of services.
 	NodeIPAM     nodeipam.Config
@@ -228,7 +230,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 			ServiceCIDRs: d.ServiceCIDRs, PodCIDRs: d.NodeIPAM.ClusterCIDRs, Ports: d.ReservedPorts,
 		}),
 
-		definitions.New(d.Dynamic, d.Metadata, d.OptionalAPIs),
+		definitions.New(d.Dynamic, d.Metadata, d.StandardDefinitions, d.OptionalAPIs),
 		storageversionmigrator.New(d.Client, d.Metadata),
 
 		// Deletion.

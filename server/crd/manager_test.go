@@ -256,6 +256,12 @@ func TestUsage(t *testing.T) {
 	if firsts != 0 || !u.Unused(resource) {
 		t.Fatalf("without objects: %d first objects, unused %t", firsts, u.Unused(resource))
 	}
+	s.must("POST", "/api/v1/namespaces", "metadata: {name: unrelated}")
+	select {
+	case <-wake:
+		t.Error("a write to another resource wakes the caller")
+	default:
+	}
 	s.must("POST", widgets("v1"), widget("v1", "a", ""))
 	<-wake
 	later := s.manager.NewUsage(s.store)

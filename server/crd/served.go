@@ -37,3 +37,14 @@ func (m *Manager) Notify(ctx context.Context, group string, changed func()) {
 		delete(m.observers, &observer)
 	})
 }
+
+// AwaitServed returns when a resource is served, or ctx has ended.
+func (m *Manager) AwaitServed(ctx context.Context, r schema.GroupResource) {
+	ctx, done := context.WithCancel(ctx)
+	defer done()
+	m.observe(ctx, func(d *definition) {
+		if d.served != nil && d.resource() == r {
+			done()
+		}
+	})
+}

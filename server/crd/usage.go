@@ -26,12 +26,20 @@ type Usage struct {
 	firsts   int64
 	// cursor follows all keys while there are unused resources.
 	cursor store.Watcher
+	// alarm is done when one of a few unused resources may have got an object, or ring was called.
+	alarm    context.Context
+	ring     context.CancelFunc
+	watchers sync.WaitGroup
 }
+
+// fewUnused is the number of unused resources up to which each has a goroutine that waits for its first
+// object. Beyond it, every write wakes the caller of Poll.
+const fewUnused = 16
 
 // NewUsage returns a Usage, which has to be closed. It only reads the keys of the store, so the values
 // may be encrypted.
 func (m *Manager) NewUsage(keys store.Store) *Usage {
-	return &Usage{manager: m, keys: keys, used: map[string]bool{}}
+	return &Usage{manager: m, keys: keys, used: map[string]bool{}, ring: func() {}}
 }
 
 // Unused reports whether a resource is a custom one that had no objects up to the last Poll.
@@ -54,6 +62,9 @@ func (u *Usage) Poll(ctx context.Context) (firsts int64, wake <-chan struct{}) {
 			maps.DeleteFunc(u.used, func(_ string, used bool) bool { return !used })
 			u.installs, u.unused = 0, 0
 		} else if len(batch.Events) == 0 {
+			if u.unused <= fewUnused {
+				wake = u.watchUnused(batch.Revision)
+			}
 			return u.firsts, wake
 		}
 		for _, e := range batch.Events {
@@ -69,6 +80,28 @@ func (u *Usage) Poll(ctx context.Context) (firsts int64, wake <-chan struct{}) {
 	return u.firsts, nil
 }
 
+// watchUnused returns a channel that is closed by the first write to an unused resource after a revision.
+func (u *Usage) watchUnused(revision int64) <-chan struct{} {
+	if u.alarm != nil && u.alarm.Err() == nil {
+		return u.alarm.Done()
+	}
+	alarm, ring := context.WithCancel(context.Background())
+	u.alarm, u.ring = alarm, ring
+	for name, used := range u.used {
+		if used {
+			continue
+		}
+		u.watchers.Go(func() {
+			defer ring()
+			if w, err := u.keys.Watch(name+"/", revision); err == nil {
+				_, _ = w.Next(alarm) // Poll finds out what has happened
+				w.Close()
+			}
+		})
+	}
+	return alarm.Done()
+}
+
 // addDefinitions makes used cover the served definitions.
 func (u *Usage) addDefinitions(ctx context.Context) {
 	m := u.manager
@@ -79,6 +112,7 @@ func (u *Usage) addDefinitions(ctx context.Context) {
 	if installs == u.installs {
 		return
 	}
+	u.ring()
 	before := u.used
 	u.used, u.installs, u.unused = make(map[string]bool, len(before)), installs, 0
 	for _, d := range m.matching(func(d *definition) bool { return d.served != nil }) {
@@ -108,6 +142,7 @@ func (u *Usage) isEmpty(ctx context.Context, d *definition) bool {
 }
 
 func (u *Usage) closeCursor() {
+	u.ring()
 	if u.cursor != nil {
 		u.cursor.Close()
 		u.cursor = nil
@@ -119,4 +154,5 @@ func (u *Usage) Close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.closeCursor()
+	u.watchers.Wait()
 }

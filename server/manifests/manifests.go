@@ -51,6 +51,8 @@ type Config struct {
 	Events  record.EventRecorder
 	Clock   clock.PassiveClock
 	Logger  *slog.Logger
+	// ExpectedGroups are API groups whose definitions are installed while the controller starts.
+	ExpectedGroups []string
 }
 
 const (

@@ -91,6 +91,10 @@ func (p *syncState) resolve(files []file) directory {
 		f.read[name] = nil
 		for _, d := range files[i].documents {
 			it, err := p.kinds.resolve(name, d)
+			if errors.Is(err, errUnserved) && p.tries < 3 && slices.Contains(p.ExpectedGroups, d.gvk.Group) {
+				p.problem(awaitsDefinitions(name))
+				continue
+			}
 			if err != nil {
 				p.problem(problem{file: name, text: fmt.Sprintf("document %d, %s %s: %v", d.number, d.gvk.Kind, d.name, err), retry: true, unserved: errors.Is(err, errUnserved)})
 				continue
@@ -220,9 +224,13 @@ func (p *syncState) apply(ctx context.Context, it *item) {
 func (p *syncState) excuseUnserved() {
 	for i, x := range p.problems {
 		if x.unserved {
-			p.problems[i] = problem{file: x.file, text: "waits for custom resource definitions", transient: true, retry: true}
+			p.problems[i] = awaitsDefinitions(x.file)
 		}
 	}
+}
+
+func awaitsDefinitions(file string) problem {
+	return problem{file: file, text: "waits for custom resource definitions", transient: true, retry: true}
 }
 
 // remove deletes an object. It reports whether the object can be removed from the record.

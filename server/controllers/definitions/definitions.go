@@ -1,5 +1,5 @@
-// Package definitions installs the custom resource definitions of optional APIs that Skiff implements. It
-// leaves definitions alone that someone else has installed, and never removes any, because that would delete their objects.
+// Package definitions installs the custom resource definitions of the APIs that Skiff implements: the standard ones, and
+// optional ones. It leaves definitions alone that someone else has installed, and never removes any, because that would delete their objects.
 package definitions
 
 //go:generate go run generate.go
@@ -10,6 +10,7 @@ import (
 	"embed"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -35,9 +36,13 @@ var bundles embed.FS
 // digestAnnotation marks an object that Skiff has installed, and identifies its content.
 const digestAnnotation = "skiff.io/digest"
 
-// New returns the controller, which installs these APIs when a leader starts.
-func New(client dynamic.Interface, partial metadata.Interface, apis []string) reconcile.Controller {
-	return reconcile.Controller{Name: "definitions", Keys: apis, Reconciler: &installer{client, partial}}
+// New returns the controller, which installs these definitions and optional APIs when a leader starts.
+func New(client dynamic.Interface, partial metadata.Interface, standard []Standard, apis []string) reconcile.Controller {
+	var keys []string
+	for _, s := range standard {
+		keys = append(keys, string(s))
+	}
+	return reconcile.Controller{Name: "definitions", Keys: append(keys, apis...), Reconciler: &installer{client, partial}}
 }
 
 type installer struct {
@@ -47,6 +52,9 @@ type installer struct {
 
 // Reconcile implements reconcile.Reconciler.
 func (i *installer) Reconcile(ctx context.Context, api string) (reconcile.Result, error) {
+	if !slices.Contains(APIs, api) {
+		return reconcile.Result{}, i.installStandard(ctx, api)
+	}
 	defer memory.ReleaseAfterWork()
 	data, err := bundles.ReadFile(api + ".json.zst")
 	if err != nil {
@@ -75,7 +83,7 @@ func (i *installer) Reconcile(ctx context.Context, api string) (reconcile.Result
 func (i *installer) install(ctx context.Context, o *unstructured.Unstructured) error {
 	resource, _ := meta.UnsafeGuessKindToResource(o.GroupVersionKind())
 	has, err := i.partial.Resource(resource).Get(ctx, o.GetName(), metav1.GetOptions{})
-	if err == nil && (has.Annotations[digestAnnotation] == "" || has.Annotations[digestAnnotation] == o.GetAnnotations()[digestAnnotation]) {
+	if err == nil && (!IsOwn(has) || has.Annotations[digestAnnotation] == o.GetAnnotations()[digestAnnotation]) {
 		return nil
 	} else if err != nil && !apierrors.IsNotFound(err) {
 		return err
