@@ -8,7 +8,9 @@ DATE       := $(shell TZ=UTC0 git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ 
 # The address of the code in memory: one page after a multiple of 64 KiB that is not a
 # multiple of 2 MiB. docs/adr/0009-memory-of-the-start.md says why.
 TEXT       := 0x411000
-LDFLAGS    := -s -w -T $(TEXT) -X skiff/internal/version.Skiff=$(VERSION) -X skiff/internal/version.Commit=$(COMMIT) -X skiff/internal/version.Date=$(DATE) -X skiff/internal/version.ReleaseKey=$(RELEASE_PUBLIC_KEY)
+# As long as a release key, so that tests of upgrades can write theirs into a copy of the executable.
+NO_KEY     := --------------------------------------------------------
+LDFLAGS    := -s -w -T $(TEXT) -X skiff/internal/version.Skiff=$(VERSION) -X skiff/internal/version.Commit=$(COMMIT) -X skiff/internal/version.Date=$(DATE) -X skiff/internal/version.ReleaseKey=$(or $(RELEASE_PUBLIC_KEY),$(NO_KEY)) -X skiff/internal/release.URL=$(RELEASES_URL)
 GOBUILD    := scripts/overlay go build -ldflags '$(LDFLAGS)'
 DIST_ARCHS := amd64 arm64 arm riscv64
 
@@ -97,6 +99,10 @@ chaos-cluster: build ## inject failures into one after the other of three server
 test-upgrade: build ## rolling upgrade of three servers from an earlier commit, FROM=HEAD~1, to this one; needs root
 	scripts/build-commit $(or $(FROM),HEAD~1) bin/skiff-before
 	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before go test ./test/e2e -run 'TestRollingUpgrade$$' -v
+
+.PHONY: bench-upgrade
+bench-upgrade: build ## measure `skiff upgrade` of three servers and two agents under load, for docs/upgrades.md; needs root
+	SKIFF_MEASURE_UPGRADE=1 go test ./test/e2e -count=1 -run 'TestUpgradeCluster$$' -v
 
 .PHONY: test-install
 test-install: build ## install, reboot, upgrade from an earlier commit, FROM=HEAD~1, and uninstall on several distributions; needs root

@@ -10,6 +10,7 @@ import (
 	"skiff/internal/clusterinfo"
 	"skiff/internal/datadir"
 	"skiff/internal/pki"
+	"skiff/internal/upgrade"
 )
 
 // Config configures an agent.
@@ -30,6 +31,8 @@ type Config struct {
 	// addresses. On loopback it is reachable only through the agent's tunnels to the servers.
 	NodeAPIAddress netip.Addr
 	Node           node.Options
+	// Upgrader replaces the executable of this process when the cluster is upgraded. It may be nil.
+	Upgrader *upgrade.Member
 }
 
 // Observer observes an agent's start.

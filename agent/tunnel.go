@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"net"
 	"net/netip"
 
 	corelisters "k8s.io/client-go/listers/core/v1"
@@ -27,11 +28,24 @@ func (a *Agent) runTunnels(ctx context.Context) error {
 		Servers:    a.identity.Servers,
 		Changed:    changed,
 		Dial:       a.identity.Dial,
+		Upgrade:    a.upgrader(),
 		NodeAPI:    a.node.DialAPI,
 		Allow:      func(to netip.AddrPort) bool { return belongsTo(nodes, a.cfg.NodeName, to.Addr()) },
 		ServerDown: a.store.ServerDown,
 		Log:        slog.Default(),
 	})
+}
+
+// upgrader returns the function that answers the leader's requests to upgrade this agent, nil if there is none.
+func (a *Agent) upgrader() func(context.Context, net.Conn) {
+	if a.cfg.Upgrader == nil {
+		return nil
+	}
+	ready := func() bool {
+		n := a.readyNode.Load()
+		return n != nil && n.Healthy() == nil && !a.store.ServerDown()
+	}
+	return func(ctx context.Context, conn net.Conn) { a.cfg.Upgrader.Serve(ctx, conn, ready) }
 }
 
 // belongsTo reports whether an address belongs to the node or one of its pods. Servers may not

@@ -13,6 +13,7 @@ import (
 
 	"skiff/agent/node"
 	"skiff/internal/pki"
+	"skiff/internal/upgrade"
 	"skiff/proxy/overlay"
 	"skiff/server/admission/noderestriction"
 	"skiff/server/audit"
@@ -71,6 +72,8 @@ type Config struct {
 	Encryption encryption.Options
 	// ConfigFile is the user's configuration file, which backups include. It may be missing.
 	ConfigFile string
+	// Upgrader replaces the executable of this process when the cluster is upgraded. It may be nil.
+	Upgrader *upgrade.Member
 
 	// Flags are all settings as texts, which a running server reports (see Settings).
 	Flags map[string]string

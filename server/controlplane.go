@@ -28,6 +28,7 @@ import (
 	"skiff/internal/networkpolicy"
 	"skiff/internal/pki"
 	"skiff/internal/tunnelproto"
+	"skiff/internal/upgrade"
 	"skiff/server/adminapi"
 	"skiff/server/admission"
 	"skiff/server/admission/plugins"
@@ -230,7 +231,7 @@ func (cp *controlPlane) makeAPI() error {
 		Checks:        cp.checks(),
 		Paths:         cp.paths(published, joining),
 		ClientCAs:     p.Client.Pool, MaxMemory: clientMemory(),
-		Protocols: map[string]func(net.Conn){peertls.Protocol: cp.state.network.Handle},
+		Protocols: map[string]func(net.Conn){peertls.Protocol: cp.state.network.Handle, upgrade.Protocol: cp.state.network.Handle},
 		Profiling: cfg.API.Profiling, MaxReads: cfg.API.MaxRequests, MaxWrites: cfg.API.MaxMutatingRequests, GoawayChance: cfg.API.GoawayChance,
 		Logger: slog.Default(),
 	})

@@ -165,6 +165,7 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 		NodeApproval:             l.nodeApproval(),
 		NodeKeys:                 l.nodeKeys.Informer,
 		IsServer:                 l.state.store.IsServer,
+		Upgrade:                  l.upgrades(),
 		LeaseCandidates:          cfg.API.RuntimeConfig.LeaseCandidates(),
 		APIServer: kubernetesservice.Config{
 			Addresses: l.endpoints, Changed: l.endpointsChanged,

@@ -16,6 +16,7 @@ import (
 	"skiff/agent/node"
 	"skiff/internal/datadir"
 	"skiff/internal/pki"
+	"skiff/internal/upgrade"
 	"skiff/internal/userlimit"
 	"skiff/internal/wallclock"
 	"skiff/server/encryption"
@@ -98,7 +99,9 @@ func run(ctx context.Context, cfg Config, observer Observer) error {
 			return err
 		}
 	}
-	base, err := openState(ctx, cfg, dir, addrs, joined, observer)
+	upgrades := &upgrader{Observer: observer, member: cfg.Upgrader}
+	observer = upgrades
+	base, err := openState(ctx, cfg, dir, addrs, joined, upgrades)
 	if err != nil {
 		return err
 	}
@@ -142,7 +145,8 @@ type state struct {
 	// token is the join token for agents; nil on a witness.
 	token *join.ServerJoinToken
 	// network connects the store to other servers.
-	network *peertls.Network
+	network  *peertls.Network
+	upgrader *upgrader
 	// runtime waits until the container runtime has started, which takes longest on the first
 	// start; nil without an agent.
 	runtime func() (*node.Runtime, error)
@@ -150,8 +154,9 @@ type state struct {
 
 // openState opens the independent parts concurrently, because each of them waits for the disk.
 // joined describes the cluster if this server has joined one.
-func openState(ctx context.Context, cfg Config, dir *datadir.Dir, addrs *addresses, joined join.ServerJoinResponse, observer Observer) (*state, error) {
-	s := &state{dir: dir, network: peertls.New(func() string { return addrs.hostPort() })}
+func openState(ctx context.Context, cfg Config, dir *datadir.Dir, addrs *addresses, joined join.ServerJoinResponse, observer *upgrader) (*state, error) {
+	s := &state{dir: dir, network: peertls.New(func() string { return addrs.hostPort() }), upgrader: observer}
+	s.network.HandleProtocol(upgrade.Protocol, func(conn net.Conn) { observer.serve(ctx, conn) })
 	if !cfg.DisableAgent {
 		s.runtime = node.StartRuntime(cfg.nodeConfig(nil), func(took time.Duration) { observer.Step("container runtime", took) })
 	}

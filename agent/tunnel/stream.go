@@ -28,6 +28,12 @@ func (c *Config) handle(ctx context.Context, stream *tunnelproto.Stream) {
 		c.Log.Debug("invalid request through the tunnel", "err", err)
 		return
 	}
+	if to == tunnelproto.Upgrader && c.Upgrade != nil {
+		if tunnelproto.WriteAnswer(stream, tunnelproto.Connected, "") == nil {
+			c.Upgrade(ctx, stream) // which sets its own deadlines
+		}
+		return
+	}
 	conn, code, err := c.dial(ctx, to)
 	text := ""
 	if err != nil {

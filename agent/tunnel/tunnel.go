@@ -32,6 +32,8 @@ type Config struct {
 	Dial func(ctx context.Context, server string, protocols ...string) (net.Conn, error)
 	// NodeAPI connects to the node's own API.
 	NodeAPI func(ctx context.Context) (net.Conn, error)
+	// Upgrade serves a stream to tunnelproto.Upgrader; nil means that the agent cannot be upgraded.
+	Upgrade func(context.Context, net.Conn)
 	// Allow reports whether servers may connect to an address. Only addresses of the node and its
 	// pods are allowed.
 	Allow func(netip.AddrPort) bool

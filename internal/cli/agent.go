@@ -15,9 +15,9 @@ import (
 	"skiff/agent"
 	"skiff/agent/node"
 	"skiff/internal/datadir"
-	"skiff/internal/memory"
 	"skiff/internal/pki"
 	"skiff/internal/runstate"
+	"skiff/internal/upgrade"
 	"skiff/server/join"
 )
 
@@ -42,19 +42,10 @@ func runAgent(c *cli.Context) error {
 	if err != nil {
 		return publishRefusal(cfg.DataDir, datadir.Agent, err)
 	}
-	if err := requireRoot("skiff agent"); err != nil {
-		return err
-	}
-	setUmask()
-	memory.StartGCPacer()
-	show, err := newReporter(c, cfg.DataDir, datadir.Agent)
-	if err != nil {
-		return err
-	}
-	warnOfReadableSecrets(c)
-	return show.finish(locate(c, stopInTime(c.Context, stopPatience, cfg.DataDir, func(ctx context.Context) error {
+	return runProcess(c, datadir.Agent, cfg.DataDir, func(ctx context.Context, show *reporter, member *upgrade.Member) error {
+		cfg.Upgrader = member
 		return agent.New(cfg, agentReporter{show}).Run(ctx)
-	})))
+	})
 }
 
 // agentConfig reads and validates the agent's flags and the configuration file.

@@ -47,6 +47,7 @@ func (e exitCode) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 // returns the exit code.
 func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	app := newApp(stdout, stderr)
+	app.Metadata = map[string]any{argumentsKey: slices.Clone(args)}
 	err := app.RunContext(ctx, flagsFirst(app, args))
 	var code exitCode
 	var usage usageError
@@ -92,6 +93,7 @@ func newApp(stdout, stderr io.Writer) *cli.App {
 			serverCommand(),
 			agentCommand(),
 			installCommand(),
+			upgradeCommand(),
 			statusCommand(),
 			kubectlCommand(),
 			tokenCommand(),
@@ -102,6 +104,7 @@ func newApp(stdout, stderr io.Writer) *cli.App {
 			storeCommand(),
 			imagesCommand(),
 			checkCommand(),
+			supportCommand(),
 			uninstallCommand(),
 			versionCommand(),
 			completionCommand(),

@@ -31,8 +31,7 @@ var elsewhere = map[string]string{
 	"log":     "LOG",
 	"logs":    "LOG",
 
-	"upgrade": "`skiff install` of the newer version upgrades this box",
-	"update":  "`skiff install` of the newer version upgrades this box",
+	"update": "`skiff upgrade` upgrades the cluster, and `skiff install` of the newer version only this box",
 
 	"ps":       "`skiff kubectl get pods -A` lists the pods",
 	"info":     "`skiff status` shows the state of this box",

@@ -32,6 +32,11 @@ func (n *notifier) status(text string) { n.send("STATUS=" + text) }
 // nil; systemd restarts a process that stays unhealthy.
 func (n *notifier) ready(status string, healthy func() error) {
 	n.send(daemon.SdNotifyReady + "\nSTATUS=" + status)
+	n.watch(healthy)
+}
+
+// watch notifies the watchdog while healthy returns nil.
+func (n *notifier) watch(healthy func() error) {
 	interval, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {
 		slog.Warn("cannot read the interval of systemd's watchdog, which will not be notified", "err", err)
@@ -64,6 +69,13 @@ func (n *notifier) feed(interval time.Duration, healthy func() error) {
 func (n *notifier) stopping() {
 	n.once.Do(func() { close(n.stop) })
 	n.send(daemon.SdNotifyStopping + "\nSTATUS=stopping; containers keep running")
+}
+
+// restarting stops notifying the watchdog, after a last time. Unlike after stopping, systemd lets the process
+// live on.
+func (n *notifier) restarting() {
+	n.once.Do(func() { close(n.stop) })
+	n.send(daemon.SdNotifyWatchdog + "\nSTATUS=restarting for an upgrade; containers keep running")
 }
 
 func (n *notifier) close() {

@@ -35,6 +35,8 @@ type reporter struct {
 	// program is the command that started skiff, used in the commands to try next.
 	program string
 	dataDir string
+	// restarting, if not nil, reports whether the process stops for an upgrade.
+	restarting func() bool
 
 	mu sync.Mutex // Step is called concurrently
 }
@@ -157,8 +159,15 @@ func (r *reporter) next(s server.Summary) []string {
 func (r *reporter) Stopping() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.notify.stopping()
 	r.state.Stopping()
+	if r.restarting != nil && r.restarting() {
+		r.notify.restarting()
+		if r.terminal {
+			fmt.Fprintln(r.out, "\nRestarting for an upgrade; containers keep running.")
+		}
+		return
+	}
+	r.notify.stopping()
 	if r.terminal {
 		fmt.Fprintln(r.out, "\nStopping; containers keep running.")
 		return

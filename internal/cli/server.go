@@ -12,7 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/internal/datadir"
-	"skiff/internal/memory"
+	"skiff/internal/upgrade"
 	"skiff/proxy/overlay"
 	"skiff/server"
 	"skiff/server/authz"
@@ -48,19 +48,10 @@ func runServer(c *cli.Context) error {
 	if err != nil {
 		return publishRefusal(cfg.DataDir, datadir.Server, err)
 	}
-	if err := requireRoot("skiff server"); err != nil {
-		return err
-	}
-	setUmask()
-	memory.StartGCPacer()
-	show, err := newReporter(c, cfg.DataDir, datadir.Server)
-	if err != nil {
-		return err
-	}
-	warnOfReadableSecrets(c)
-	return show.finish(locate(c, stopInTime(c.Context, stopPatience, cfg.DataDir, func(ctx context.Context) error {
+	return runProcess(c, datadir.Server, cfg.DataDir, func(ctx context.Context, show *reporter, member *upgrade.Member) error {
+		cfg.Upgrader = member
 		return server.New(cfg, show.observer()).Run(ctx)
-	})))
+	})
 }
 
 // stopPatience limits the time for stopping, which usually takes well under a second. Init systems

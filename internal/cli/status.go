@@ -21,22 +21,26 @@ import (
 )
 
 func statusCommand() *cli.Command {
-	flags := append(adminFlags(), &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output format: json (default: text)"})
-	for _, f := range append(serverFlags(), agentOwnFlags()...) {
-		// These are only set by variables and the configuration file.
-		if !slices.Contains(flagNames(flags), f.Names()[0]) {
-			flags = append(flags, hidden(f))
-		}
-	}
 	return &cli.Command{
 		Name:      "status",
 		Usage:     "show what runs on this box, what is wrong, and what to do",
 		UsageText: "skiff status [-o json]",
 		Description: `The exit code is 0 if nothing is wrong, 1 if there are problems, 3 if the server or agent is not running or
 not ready yet, and 4 if only root may know.`,
-		Flags:  flags,
+		Flags:  withHiddenSettings(append(adminFlags(), &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output format: json (default: text)"})),
 		Action: runStatus,
 	}
+}
+
+// withHiddenSettings adds the flags of the server and the agent, which only variables and the configuration
+// file set.
+func withHiddenSettings(flags []cli.Flag) []cli.Flag {
+	for _, f := range append(serverFlags(), agentOwnFlags()...) {
+		if !slices.Contains(flagNames(flags), f.Names()[0]) {
+			flags = append(flags, hidden(f))
+		}
+	}
+	return flags
 }
 
 // statusTime limits the time for questions to a cluster that may not work.

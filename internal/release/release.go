@@ -15,6 +15,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 
 	"aead.dev/minisign"
 
@@ -45,6 +46,13 @@ var (
 	ErrNoKey = errors.New("this executable was built without a release key; use that of a release")
 )
 
+// key returns the key in this executable, "" if there is none. The Makefile puts dashes in its place then,
+// which tests of upgrades overwrite in a copy.
+func key() string { return strings.Trim(version.ReleaseKey, "-") }
+
+// HasKey reports whether this executable can verify releases.
+func HasKey() bool { return key() != "" }
+
 // VerifyDir checks that dir has the files of a release, complete and unchanged: the signature of
 // SumsFile with the key in this executable (version.ReleaseKey), and the checksum of every file that
 // it lists. The subdirectories of the release must not contain other files. Next to the release's
@@ -52,7 +60,7 @@ var (
 //
 // The error is ErrNotRelease or ErrNoKey (see errors.Is) if there is nothing to verify.
 func VerifyDir(dir string) error {
-	if err := verify(dir, version.ReleaseKey); err != nil {
+	if err := verify(dir, key()); err != nil {
 		return fmt.Errorf("verify the release in %s: %w", dir, err)
 	}
 	return nil

@@ -40,6 +40,10 @@ const (
 	kindAddress = 2
 )
 
+// Upgrader stands for the part of an agent that upgrades it (internal/upgrade). No node or pod has this
+// address, so agents of earlier versions do not allow it.
+var Upgrader = netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
+
 // maxText limits the text of an answer.
 const maxText = 1024
 

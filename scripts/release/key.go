@@ -104,6 +104,8 @@ func (r *release) sign(path string) error {
 	return os.WriteFile(path+".minisig", r.signature(message, filepath.Base(path)), 0o644)
 }
 
+// signature signs a message. Upgrades read the version and the architecture from the trusted comment
+// (internal/release), so its form must not change.
 func (r *release) signature(message *minisign.Reader, name string) []byte {
 	return message.SignWithComments(r.key, "Skiff "+r.version+", "+name, "signature of a release of Skiff")
 }

@@ -256,6 +256,9 @@ func checkArchive(t *testing.T, r *release, dist map[string][]byte, arch string)
 	files := untar(t, r, unzipped)
 	checkSums(t, files, "SHA256SUMS")
 	checkSigned(t, r, files["SHA256SUMS"], files["SHA256SUMS.minisig"])
+	if want := "\ntrusted comment: Skiff " + r.version + ", SHA256SUMS of skiff-" + arch + ".tar.gz\n"; !bytes.Contains(files["SHA256SUMS.minisig"], []byte(want)) {
+		t.Errorf("the signature lacks %q, which upgrades read", want)
+	}
 	for _, name := range []string{"LICENSE", "example/images.tar.gz", "example/30-web.yaml"} {
 		if len(files[name]) == 0 {
 			t.Errorf("the archive has no %s", name)

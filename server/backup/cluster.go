@@ -57,10 +57,25 @@ type Server struct {
 
 // Scheduler returns the scheduler of regular backups, nil if they are disabled.
 func (s *Server) Scheduler() (*Scheduler, error) {
-	o := s.Options
-	if o.Interval == 0 {
+	if s.Options.Interval == 0 {
 		return nil, nil
 	}
+	return s.scheduler()
+}
+
+// Save adds an archive to the regular ones, even if those are disabled, and returns its location.
+func (s *Server) Save(ctx context.Context) (string, error) {
+	scheduler, err := s.scheduler()
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
+	defer cancel()
+	return scheduler.put(ctx)
+}
+
+func (s *Server) scheduler() (*Scheduler, error) {
+	o := s.Options
 	storage, err := NewStorage(o.To, o.S3)
 	if err != nil {
 		return nil, fmt.Errorf("backup-to: %w", err)

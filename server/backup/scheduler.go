@@ -156,13 +156,9 @@ func (c *Config) wait(last, now time.Time) time.Duration {
 func (s *Scheduler) Make(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
-	begin := s.cfg.Clock.Now()
-	name := nameOf(s.cfg.Node, s.cfg.Cluster, s.cfg.Revision(), begin)
-	if err := s.cfg.Storage.Put(ctx, name, func(w io.Writer) error { return s.cfg.Write(ctx, w) }); err != nil {
+	if _, err := s.put(ctx); err != nil {
 		return err
 	}
-	s.last.Set(float64(begin.Unix()))
-	s.cfg.Log.Info("backup finished", "at", s.cfg.Storage.URL(name), "took", s.cfg.Clock.Since(begin).Round(time.Millisecond))
 	list, err := s.own(ctx)
 	if err != nil {
 		return err
@@ -174,4 +170,16 @@ func (s *Scheduler) Make(ctx context.Context) error {
 		list = list[1:]
 	}
 	return nil
+}
+
+// put makes an archive, and returns its location.
+func (s *Scheduler) put(ctx context.Context) (string, error) {
+	begin := s.cfg.Clock.Now()
+	name := nameOf(s.cfg.Node, s.cfg.Cluster, s.cfg.Revision(), begin)
+	if err := s.cfg.Storage.Put(ctx, name, func(w io.Writer) error { return s.cfg.Write(ctx, w) }); err != nil {
+		return "", err
+	}
+	s.last.Set(float64(begin.Unix()))
+	s.cfg.Log.Info("backup finished", "at", s.cfg.Storage.URL(name), "took", s.cfg.Clock.Since(begin).Round(time.Millisecond))
+	return s.cfg.Storage.URL(name), nil
 }

@@ -72,6 +72,7 @@ import (
 	"skiff/server/controllers/tainteviction"
 	"skiff/server/controllers/tokencleaner"
 	"skiff/server/controllers/ttlafterfinished"
+	"skiff/server/controllers/upgrade"
 	"skiff/server/controllers/vacprotection"
 	"skiff/server/controllers/validatingadmissionpolicystatus"
 	"skiff/server/reconcile"
@@ -138,6 +139,8 @@ type Deps struct {
 	// LocalVolumes sends requests for volumes of the built-in storage class to nodes. It is nil if the class
 	// is disabled.
 	LocalVolumes localvolume.Nodes
+	// Upgrade configures upgrades of the cluster.
+	Upgrade upgrade.Config
 	// LeaseCandidates is set if the API serves them, which turns on coordinated leader election.
 	LeaseCandidates bool
 	// APIServer configures the endpoints of the service default/kubernetes.
@@ -168,6 +171,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 	// ev returns a recorder that reports an upstream controller as the event source.
 	ev := func(component string) record.EventRecorder { return d.Events.NewRecorder(component) }
 	devices, web := newDeviceControllers(d), d.ingressControllers()
+	upgrades := upgrade.New(d.Upgrade, d.Dynamic, d.Definitions, d.Informers, d.Clock)
 	list := []reconcile.Controller{
 		// Prerequisites of namespaces, nodes and pods.
 		kubernetesservice.New(d.Client, d.Informers, d.APIServer),
@@ -232,13 +236,14 @@ func All(d Deps) ([]reconcile.Controller, error) {
 
 		definitions.New(d.Dynamic, d.Metadata, d.StandardDefinitions, d.OptionalAPIs),
 		storageversionmigrator.New(d.Client, d.Metadata),
+		upgrades.Placeholder(),
 
 		// Deletion.
 		namespace.New(d.Client, d.Metadata, d.Informers, d.Clock),
 		garbagecollector.New(garbagecollector.Config{
 			Discovery: d.Client.Discovery(), Metadata: d.Metadata, Shared: sharedInformers(d.Informers), Usage: d.CustomResources,
 			DiscoveryChanged: d.DiscoveryChanged, Aggregated: d.IsAggregated,
-			Seen:   func(r schema.GroupResource) { devices.seen(r); web.Seen(r) },
+			Seen:   func(r schema.GroupResource) { devices.seen(r); web.Seen(r); upgrades.Seen(r) },
 			Events: ev("garbage-collector-controller"), Clock: d.Clock, Logger: d.Logger,
 		}),
 	}

@@ -39,6 +39,9 @@ type Network struct {
 	own        atomic.Pointer[identity]
 	identified chan struct{}
 
+	// handlers serve the protocols other than the store's.
+	handlers map[string]func(net.Conn)
+
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
@@ -70,8 +73,12 @@ type identity struct {
 // New returns a Network for a server. address returns the host:port at which others reach the
 // server. It is called each time, because the address may change.
 func New(address func() string) *Network {
-	return &Network{address: address, identified: make(chan struct{}), conns: make(chan net.Conn), closed: make(chan struct{}), incoming: map[*incoming]struct{}{}}
+	return &Network{address: address, handlers: map[string]func(net.Conn){}, identified: make(chan struct{}), conns: make(chan net.Conn), closed: make(chan struct{}), incoming: map[*incoming]struct{}{}}
 }
+
+// HandleProtocol makes serve get the connections of another protocol between servers, by its ALPN name. serve
+// must close them. HandleProtocol must be called before SetIdentity.
+func (n *Network) HandleProtocol(name string, serve func(net.Conn)) { n.handlers[name] = serve }
 
 // SetIdentity sets the server's certificate. It must be called only once.
 func (n *Network) SetIdentity(p *pki.PKI, server string) error {
@@ -88,11 +95,15 @@ func (n *Network) SetIdentity(p *pki.PKI, server string) error {
 // meant for tls.Config.GetConfigForClient.
 func (n *Network) ConfigFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	own := n.own.Load()
-	if own == nil || !slices.Contains(hello.SupportedProtos, Protocol) {
+	if own == nil {
+		return nil, nil
+	}
+	i := slices.IndexFunc(hello.SupportedProtos, func(name string) bool { return name == Protocol || n.handlers[name] != nil })
+	if i < 0 {
 		return nil, nil
 	}
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, NextProtos: []string{Protocol}, GetCertificate: own.certificate.GetCertificate,
+		MinVersion: tls.VersionTLS13, NextProtos: []string{hello.SupportedProtos[i]}, GetCertificate: own.certificate.GetCertificate,
 		ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: own.authority.Pool(),
 	}, nil
 }
@@ -108,6 +119,10 @@ func (n *Network) Handle(conn net.Conn) {
 	n.mu.Lock()
 	n.incoming[t] = struct{}{}
 	n.mu.Unlock()
+	if serve := n.handlers[secure.ConnectionState().NegotiatedProtocol]; serve != nil {
+		serve(t)
+		return
+	}
 	select {
 	case n.conns <- t:
 	case <-n.closed:
@@ -192,6 +207,11 @@ func (a addr) String() string { return string(a) }
 // Dial implements rpc.Network. It waits for SetIdentity, because a store may open and dial other
 // servers before.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return n.DialProtocol(ctx, address, Protocol)
+}
+
+// DialProtocol is like Dial, for a protocol of HandleProtocol.
+func (n *Network) DialProtocol(ctx context.Context, address, protocol string) (net.Conn, error) {
 	select {
 	case <-n.identified:
 	case <-ctx.Done():
@@ -199,7 +219,7 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	own := n.own.Load()
 	dialer := tls.Dialer{NetDialer: hostnet.DirectDialer(), Config: &tls.Config{
-		MinVersion: tls.VersionTLS13, NextProtos: []string{Protocol}, ServerName: pki.PeerName,
+		MinVersion: tls.VersionTLS13, NextProtos: []string{protocol}, ServerName: pki.PeerName,
 		RootCAs: own.authority.Pool(), GetClientCertificate: own.certificate.GetClientCertificate,
 	}}
 	conn, err := dialer.DialContext(ctx, "tcp", address)

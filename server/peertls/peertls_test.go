@@ -48,6 +48,10 @@ func serve(t *testing.T, p *pki.PKI) (*peertls.Network, string) {
 		t.Fatal(err)
 	}
 	n := peertls.New(l.Addr().String)
+	n.HandleProtocol(greeting, func(conn net.Conn) {
+		_, _ = io.WriteString(conn, "hello")
+		_ = conn.Close()
+	})
 	if err := n.SetIdentity(p, "one"); err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +72,7 @@ func serve(t *testing.T, p *pki.PKI) (*peertls.Network, string) {
 			switch err := conn.Handshake(); {
 			case err != nil:
 				_ = raw.Close()
-			case conn.ConnectionState().NegotiatedProtocol == peertls.Protocol:
+			case conn.ConnectionState().NegotiatedProtocol == peertls.Protocol, conn.ConnectionState().NegotiatedProtocol == greeting:
 				n.Handle(conn)
 			default:
 				_, _ = io.WriteString(conn, "api")
@@ -192,4 +196,32 @@ func apiOnly(t *testing.T, p *pki.PKI) string {
 		<-done
 	})
 	return l.Addr().String()
+}
+
+const greeting = "greeting/1"
+
+// TestOtherProtocol checks that other protocols are only for servers as well.
+func TestOtherProtocol(t *testing.T) {
+	p := newPKI(t)
+	one, address := serve(t, p)
+	conn, err := one.DialProtocol(t.Context(), address, greeting)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if got, _ := io.ReadAll(conn); string(got) != "hello" {
+		t.Errorf("a server got %q", got)
+	}
+	admin, err := p.Certificate(pki.Admin())
+	if err != nil {
+		t.Fatal(err)
+	}
+	user, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", greeting}, GetClientCertificate: admin.GetClientCertificate})
+	if err != nil {
+		return
+	}
+	defer user.Close()
+	if got, _ := io.ReadAll(user); len(got) > 0 {
+		t.Errorf("an administrator got %q", got)
+	}
 }

@@ -36,6 +36,22 @@ func (s *Server) Dial(ctx context.Context, node, addr string) (net.Conn, error) 
 			return nil, fmt.Errorf("dial node %q: %w", node, err)
 		}
 	}
+	if to == tunnelproto.Upgrader { // addresses come from objects that users write
+		return nil, fmt.Errorf("dial node %q: %s is not allowed", node, to)
+	}
+	return s.dial(ctx, node, to)
+}
+
+// DialUpgrader is like Dial, for the part of an agent that upgrades it.
+func (s *Server) DialUpgrader(ctx context.Context, node string) (net.Conn, error) {
+	conn, err := s.dial(ctx, node, tunnelproto.Upgrader)
+	if refusal, ok := errors.AsType[*tunnelproto.Refusal](err); ok && refusal.Code == tunnelproto.NotAllowed {
+		return nil, errors.New("its version cannot upgrade itself: run `skiff install` of the new one on its box")
+	}
+	return conn, err
+}
+
+func (s *Server) dial(ctx context.Context, node string, to netip.AddrPort) (net.Conn, error) {
 	s.mu.Lock()
 	t := s.tunnels[node]
 	s.mu.Unlock()

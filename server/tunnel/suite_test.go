@@ -53,6 +53,7 @@ func testDial(t *testing.T, w *world) {
 		{"two", "", `node "two" is not connected: no tunnel`, tunnel.ErrNoTunnel},
 		{"one", "10.43.0.1:443", `dial 10.43.0.1:443 through the tunnel of node "one": 10.43.0.1 is not an address of this node or its pods`, nil},
 		{"one", "10.42.0.9:80", `dial 10.42.0.9:80 through the tunnel of node "one": connection refused`, nil},
+		{"one", "0.0.0.0:0", `dial node "one": 0.0.0.0:0 is not allowed`, nil},
 		{"one", "web:80", `dial node "one": ParseAddr("web"): unable to parse IP`, nil},
 	} {
 		_, err := w.server.Dial(t.Context(), tt.node, tt.addr)

@@ -82,6 +82,7 @@ type rule struct {
 var leaves = []string{
 	"internal/atomicfile", "internal/configfile", "internal/connlimit", "internal/conntrack", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/hostnet", "internal/informers", "internal/ingressconfig", "internal/initsystem", "internal/linger", "internal/memory",
 	"internal/metric", "internal/mounts", "internal/nearest", "internal/netnstest", "internal/networkpolicy", "internal/ociruntime", "internal/printable", "internal/process", "internal/quantity", "internal/resourcemetrics", "internal/rmtree", "internal/runstate", "internal/safepath", "internal/seconds", "internal/tlsconfig", "internal/userlimit", "internal/version", "internal/volumeapi", "internal/volumes", "internal/wallclock", "internal/wellknown", "scripts",
+	"internal/release", "internal/upgrade",
 }
 
 // access has the packages that a component needs to access the cluster through its API.
@@ -92,7 +93,7 @@ var access = []string{"internal/apiclient", "internal/clusterinfo", "internal/no
 var rules = []rule{
 	{"", []string{"internal/cli"}, "main only calls the command line"},
 	{"internal", access, "shared packages do not depend on components"},
-	{"internal/cli", append([]string{"internal/cli/...", "internal/release", "server/...", "store/etcd", "store/offline", "agent/...", "proxy/...", "runtime/..."}, access...),
+	{"internal/cli", append([]string{"internal/cli/...", "server/...", "store/etcd", "store/offline", "agent/...", "proxy/...", "runtime/..."}, access...),
 		"the command line configures the components and removes what they created, but has no logic of its own"},
 
 	{"scripts", nil, "files for init systems are only embedded"},

@@ -50,3 +50,6 @@ func sameFile(a, b string) (bool, error) {
 	y, err := os.Stat(b)
 	return err == nil && os.SameFile(x, y), err
 }
+
+// IsPackaged reports whether the executable at a path belongs to Skiff's package.
+func IsPackaged(path string) bool { return path == packagedProgram && packageRemoval("/") != "" }

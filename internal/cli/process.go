@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"os"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"skiff/internal/cli/install"
+	"skiff/internal/datadir"
+	"skiff/internal/memory"
+	"skiff/internal/upgrade"
+	"skiff/internal/version"
+	"skiff/runtime/instance"
+)
+
+// argumentsKey is the key in the app's metadata for the arguments as the user gave them.
+const argumentsKey = "arguments"
+
+// runProcess makes this process a server or an agent, which run runs. An upgrade may stop that, and replace
+// the process with another executable.
+func runProcess(c *cli.Context, as datadir.Role, dataDir string, run func(context.Context, *reporter, *upgrade.Member) error) error {
+	if err := requireRoot("skiff " + string(as)); err != nil {
+		return err
+	}
+	setUmask()
+	memory.StartGCPacer()
+	ctx, stop := context.WithCancel(c.Context)
+	defer stop()
+	executable, _ := os.Executable() // without it, the member says that it cannot be upgraded
+	args, _ := c.App.Metadata[argumentsKey].([]string)
+	member := upgrade.New(upgrade.Config{
+		Role: as, DataDir: dataDir, RunDir: instance.Of(dataDir).RunDir(), Executable: executable, Version: version.Skiff,
+		Args: args, Env: os.Environ(), Packaged: install.IsPackaged, Stop: stop,
+		CheckConfig: func() error { return checkConfig(as, args) },
+	})
+	if stopped, err := resumeUpgrade(c, member); stopped || err != nil {
+		return err
+	}
+	show, err := newReporter(c, dataDir, as)
+	if err != nil {
+		return err
+	}
+	show.restarting = member.Restarting
+	warnOfReadableSecrets(c)
+	err = show.finish(locate(c, stopInTime(ctx, stopPatience, dataDir, func(ctx context.Context) error { return run(ctx, show, member) })))
+	if !member.Restarting() || c.Context.Err() != nil {
+		return err
+	}
+	if err != nil {
+		slog.Warn("the stop before the restart has failed", "err", err)
+	}
+	return member.Restart()
+}
+
+// resumeUpgrade tries another version if that is due. Meanwhile, this process is still the service's main one.
+func resumeUpgrade(c *cli.Context, member *upgrade.Member) (stopped bool, err error) {
+	notify := newNotifier()
+	defer notify.close()
+	return member.Resume(c.Context, func(version string) {
+		_ = setUpLog(c, c.App.ErrWriter, slog.LevelDebug) // the flags have been validated
+		notify.status("trying " + version)
+		notify.watch(func() error { return nil })
+	})
+}
+
+// checkConfig reads the arguments and the configuration again, like the next start.
+func checkConfig(as datadir.Role, args []string) error {
+	app := newApp(io.Discard, io.Discard)
+	app.Command(string(as)).Action = locating(func(c *cli.Context) (err error) {
+		if as == datadir.Agent {
+			_, err = agentConfig(c, true)
+		} else {
+			_, err = serverConfig(c)
+		}
+		return err
+	})
+	return app.Run(flagsFirst(app, slices.Clone(args)))
+}

@@ -1,0 +1,180 @@
+package support
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/client-go/rest"
+
+	"skiff/server/membership"
+)
+
+// commonFields are collected of every object. Annotations are not, because they can contain whole manifests.
+const commonFields = "metadata.name metadata.namespace metadata.uid metadata.labels metadata.generation metadata.creationTimestamp " +
+	"metadata.deletionTimestamp metadata.finalizers metadata.ownerReferences status"
+
+const containerFields = "name image ports resources restartPolicy securityContext volumeMounts"
+
+// collected are the resources in the archive, with the other fields that are collected. Commands,
+// arguments, variables, probes and the settings of volumes often contain passwords.
+var collected = []struct{ path, fields string }{
+	{"/api/v1/nodes", "spec"},
+	{"/api/v1/namespaces", ""},
+	{"/api/v1/pods", "spec.nodeName spec.nodeSelector spec.affinity spec.tolerations spec.priority spec.hostNetwork spec.dnsPolicy spec.restartPolicy " +
+		"spec.runtimeClassName spec.securityContext spec.resources spec.volumes.name spec.volumes.persistentVolumeClaim " +
+		below("spec.containers", containerFields) + below("spec.initContainers", containerFields)},
+	{"/api/v1/events", "involvedObject type reason message source count firstTimestamp lastTimestamp eventTime"},
+	{"/api/v1/services", "spec"},
+	{"/api/v1/persistentvolumeclaims", "spec"},
+	{"/api/v1/persistentvolumes", below("spec", "accessModes capacity claimRef nodeAffinity persistentVolumeReclaimPolicy storageClassName volumeMode csi.driver")},
+	{"/apis/apps/v1/deployments", "spec.replicas spec.strategy spec.paused"},
+	{"/apis/apps/v1/statefulsets", "spec.replicas spec.updateStrategy"},
+	{"/apis/apps/v1/daemonsets", "spec.updateStrategy"},
+	{"/apis/batch/v1/jobs", "spec.completions spec.parallelism spec.suspend"},
+	{"/apis/discovery.k8s.io/v1/endpointslices", "addressType endpoints ports"},
+	{"/apis/networking.k8s.io/v1/ingresses", "spec"},
+	{"/apis/networking.k8s.io/v1/networkpolicies", "spec"},
+	{"/apis/apiregistration.k8s.io/v1/apiservices", "spec.service"},
+	{"/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations", webhookFields},
+	{"/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations", webhookFields},
+	{"/apis/upgrade.skiff.io/v1/upgrades", below("spec", "version window agentSelector timeoutSeconds minReadySeconds")},
+}
+
+const webhookFields = "webhooks.name webhooks.rules webhooks.failurePolicy webhooks.timeoutSeconds webhooks.clientConfig.service"
+
+func below(parent, fields string) string {
+	return " " + parent + "." + strings.ReplaceAll(fields, " ", " "+parent+".")
+}
+
+func clusterReports(api rest.Interface) []Report {
+	raw := func(path string) func(context.Context, io.Writer) error {
+		return func(ctx context.Context, w io.Writer) error {
+			body, err := get(ctx, api.Get().AbsPath(path).SetHeader("Accept", "*/*"))
+			_, _ = w.Write(body) // writes to memory
+			return err
+		}
+	}
+	reports := []Report{{"cluster/servers.json", raw(membership.Path)}, {"cluster/metrics.txt", raw("/metrics")}}
+	for _, r := range collected {
+		reports = append(reports, Report{"cluster/" + path.Base(r.path) + ".jsonl", func(ctx context.Context, w io.Writer) error {
+			return each(ctx, api, r.path, func(o map[string]any) error { return writeObject(w, o, commonFields+" "+r.fields) })
+		}})
+	}
+	return reports
+}
+
+func get(ctx context.Context, request *rest.Request) ([]byte, error) {
+	result := request.Do(ctx)
+	if err := result.Error(); err != nil {
+		return nil, err
+	}
+	return result.Raw()
+}
+
+// each calls f for the objects of a resource. It reads them in pages, because the box may be short of memory.
+func each[T any](ctx context.Context, api rest.Interface, path string, f func(T) error) error {
+	for next := ""; ; {
+		var page struct {
+			Metadata struct{ Continue string }
+			Items    []T
+		}
+		body, err := get(ctx, api.Get().AbsPath(path).SetHeader("Accept", "application/json").Param("limit", "200").Param("continue", next))
+		if err == nil {
+			err = json.Unmarshal(body, &page)
+		}
+		for i := 0; i < len(page.Items) && err == nil; i++ {
+			err = f(page.Items[i])
+		}
+		if next = page.Metadata.Continue; err != nil || next == "" {
+			return err
+		}
+	}
+}
+
+// publicKeys are keys of Secrets whose values are not secret, and appear in many texts.
+var publicKeys = []string{"namespace", "username", "ca.crt", "tls.crt", "token-id", "description", "expiration", "auth-extra-groups"}
+
+// maxSecret is the size in bytes above which a value of a Secret is a document, such as a release of Helm, and
+// not something that a message quotes.
+const maxSecret = 8 << 10
+
+// learnSecrets adds the values of all Secrets to r.
+func learnSecrets(ctx context.Context, api rest.Interface, r *redactor) error {
+	return each(ctx, api, "/api/v1/secrets", func(secret struct{ Data map[string][]byte }) error {
+		for key, value := range secret.Data {
+			if len(value) <= maxSecret && !slices.Contains(publicKeys, key) {
+				r.add(string(value))
+			}
+		}
+		return nil
+	})
+}
+
+// quotingEvents are the reasons of events whose messages have the commands or the output of containers.
+var quotingEvents = []string{"Unhealthy", "ProbeWarning", "FailedPostStartHook", "FailedPreStopHook"}
+
+// writeObject writes some fields of an object as a line of JSON, without what containers have said.
+func writeObject(w io.Writer, o map[string]any, fields string) error {
+	var paths [][]string
+	for field := range strings.FieldsSeq(fields) {
+		paths = append(paths, strings.Split(field, "."))
+	}
+	if reason, _ := o["reason"].(string); slices.Contains(quotingEvents, reason) {
+		delete(o, "message")
+	}
+	removeOutput(o["status"])
+	// YAML would fold long texts, and escapes for HTML would hide the secrets in them as well.
+	out := json.NewEncoder(w)
+	out.SetEscapeHTML(false)
+	return out.Encode(pick(o, paths))
+}
+
+// removeOutput removes the messages of containers that have ended or whose hooks have failed.
+func removeOutput(value any) {
+	switch v := value.(type) {
+	case []any:
+		for _, item := range v {
+			removeOutput(item)
+		}
+	case map[string]any:
+		unstructured.RemoveNestedField(v, "terminated", "message")
+		if reason, _ := v["reason"].(string); strings.HasSuffix(reason, "HookError") {
+			delete(v, "message")
+		}
+		for _, item := range v {
+			removeOutput(item)
+		}
+	}
+}
+
+// pick returns the parts of a value that are at the paths. A path applies to all items of a list.
+func pick(value any, paths [][]string) any {
+	if slices.ContainsFunc(paths, func(p []string) bool { return len(p) == 0 }) {
+		return value
+	}
+	switch v := value.(type) {
+	case []any:
+		items := make([]any, len(v))
+		for i := range v {
+			items[i] = pick(v[i], paths)
+		}
+		return items
+	case map[string]any:
+		rests, picked := map[string][][]string{}, map[string]any{}
+		for _, p := range paths {
+			rests[p[0]] = append(rests[p[0]], p[1:])
+		}
+		for key, rest := range rests {
+			if item, ok := v[key]; ok {
+				picked[key] = pick(item, rest)
+			}
+		}
+		return picked
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package support
+
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+func TestRedact(t *testing.T) {
+	r := &redactor{}
+	r.add(`hunter2 "quoted"&more`, "first-line\nsecond-line", "first-line-and-more", "true")
+	for text, want := range map[string]string{
+		`err="bad hunter2 \"quoted\"&more"`:                             `err="bad [redacted]"`,
+		"?p=hunter2+%22quoted%22%26more":                                "?p=[redacted]",
+		"second-line, first-line-and-more":                              "[redacted], [redacted]",
+		"Zmlyc3QtbGluZS1hbmQtbW9yZQ==":                                  "[redacted]",
+		"pull https://me:p@ss@example.com/v2 failed":                    "pull https://[redacted]@example.com/v2 failed",
+		"Authorization: Bearer 0123456789abcdefgh":                      "Authorization: Bearer [redacted]",
+		"eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJtZSJ9.c2ln end":                "[redacted] end",
+		`DB_PASSWORD=abc&x=1 token="a b" token_file=/f`:                 "DB_PASSWORD=[redacted]&x=1 token=[redacted] token_file=/f",
+		"a -----BEGIN EC PRIVATE KEY-----\nMHcC":                        "a [redacted]",
+		"skiff." + strings.Repeat("a", 64) + ".abcdef.0123456789abcdef": "skiff." + strings.Repeat("a", 64) + ".abcdef.[redacted]",
+		"ready=true secret/tls was not found":                           "ready=true secret/tls was not found",
+	} {
+		if got := r.redact(text); got != want {
+			t.Errorf("%s\n got %s\nwant %s", text, got, want)
+		}
+	}
+}
+
+func TestTail(t *testing.T) {
+	var end tail
+	for range 3 * maxFile / 1000 {
+		_, _ = end.Write([]byte("begin " + strings.Repeat("x", 993) + "\n"))
+	}
+	if got := end.bytes(); len(got) > maxFile || len(got) < maxFile-1000 || !bytes.HasPrefix(got, []byte("begin ")) {
+		t.Errorf("%d bytes: %.20s", len(got), got)
+	}
+}
+
+func TestWriteObject(t *testing.T) {
+	for in, want := range map[string]string{
+		`{"metadata": {"name": "p", "annotations": {"a": "x"}}, "spec": {"containers": [{"name": "c", "args": ["x"]}], "new": "x"},
+		  "status": {"containerStatuses": [{"lastState": {"terminated": {"exitCode": 1, "message": "x"}}, "state": {"waiting": {"reason": "PostStartHookError", "message": "x"}}}]}}`: `{"metadata":{"name":"p"},"spec":{"containers":[{"name":"c"}]},` +
+			`"status":{"containerStatuses":[{"lastState":{"terminated":{"exitCode":1}},"state":{"waiting":{"reason":"PostStartHookError"}}}]}}`,
+		`{"reason": "Unhealthy", "message": "x"}`: `{"reason":"Unhealthy"}`,
+		`{"reason": "Failed", "message": "a&b"}`:  `{"message":"a&b","reason":"Failed"}`,
+	} {
+		var o map[string]any
+		var got strings.Builder
+		if err := json.Unmarshal([]byte(in), &o); err != nil {
+			t.Fatal(err)
+		}
+		if err := writeObject(&got, o, commonFields+" reason message spec.containers.name"); err != nil || got.String() != want+"\n" {
+			t.Errorf("%s%v\nwant %s", got.String(), err, want)
+		}
+	}
+}
