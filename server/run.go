@@ -99,13 +99,12 @@ func run(ctx context.Context, cfg Config, observer Observer) error {
 			return err
 		}
 	}
-	upgrades := &upgrader{Observer: observer, member: cfg.Upgrader}
-	observer = upgrades
-	base, err := openState(ctx, cfg, dir, addrs, joined, upgrades)
+	base, err := openState(ctx, cfg, dir, addrs, joined, observer)
 	if err != nil {
 		return err
 	}
 	defer base.close()
+	observer = base.upgrader
 	if cfg.Witness {
 		return runWitness(ctx, cfg, addrs, base, listener, observer)
 	}
@@ -154,9 +153,10 @@ type state struct {
 
 // openState opens the independent parts concurrently, because each of them waits for the disk.
 // joined describes the cluster if this server has joined one.
-func openState(ctx context.Context, cfg Config, dir *datadir.Dir, addrs *addresses, joined join.ServerJoinResponse, observer *upgrader) (*state, error) {
-	s := &state{dir: dir, network: peertls.New(func() string { return addrs.hostPort() }), upgrader: observer}
-	s.network.HandleProtocol(upgrade.Protocol, func(conn net.Conn) { observer.serve(ctx, conn) })
+func openState(ctx context.Context, cfg Config, dir *datadir.Dir, addrs *addresses, joined join.ServerJoinResponse, observer Observer) (*state, error) {
+	s := &state{dir: dir, network: peertls.New(func() string { return addrs.hostPort() })}
+	s.upgrader = &upgrader{Observer: observer, member: cfg.Upgrader}
+	s.network.HandleProtocol(upgrade.Protocol, func(conn net.Conn) { s.upgrader.serve(ctx, conn) })
 	if !cfg.DisableAgent {
 		s.runtime = node.StartRuntime(cfg.nodeConfig(nil), func(took time.Duration) { observer.Step("container runtime", took) })
 	}
