@@ -12,6 +12,7 @@ import (
 
 	apimachineryversion "k8s.io/apimachinery/pkg/util/version"
 
+	"skiff/internal/atomicfile"
 	"skiff/internal/version"
 )
 
@@ -110,6 +111,26 @@ func CheckUsable(dir string, as Role) error {
 		return err
 	}
 	return m.check(dir, as)
+}
+
+// Reclaim marks a directory for this version again, after the next one has failed its trial. It returns a
+// NewerError if that has changed the format. A newer Kubernetes is no obstacle: both versions share a store during
+// every upgrade of several servers, so the next one cannot write anything yet that this one does not read.
+// No process may use the directory.
+func Reclaim(dir string) error {
+	m, err := ReadMarker(dir)
+	if err != nil || m == nil || m.checkVersion(dir) == nil {
+		return err
+	}
+	if m.Format > format {
+		return &NewerError{Dir: dir, Marker: *m}
+	}
+	m.setVersion()
+	b, err := m.encode()
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteSync(markerFile(dir), b, 0o600)
 }
 
 // check returns an error if this version cannot use the directory in a role.

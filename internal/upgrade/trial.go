@@ -60,7 +60,7 @@ func (m *Member) Resume(ctx context.Context, watching func(version string)) (sto
 		slog.Info("the cluster has accepted the new version, restarting it", "version", r.To)
 		return false, m.exec()
 	}
-	if _, newer := errors.AsType[*datadir.NewerError](datadir.CheckUsable(m.cfg.DataDir, m.cfg.Role)); !newer {
+	if datadir.Reclaim(m.cfg.DataDir) == nil || !m.isMarkedNewer() {
 		m.fail(r, err)
 		return false, nil
 	}
@@ -70,6 +70,11 @@ func (m *Member) Resume(ctx context.Context, watching func(version string)) (sto
 		return false, err
 	}
 	return false, m.exec()
+}
+
+func (m *Member) isMarkedNewer() bool {
+	_, newer := errors.AsType[*datadir.NewerError](datadir.CheckUsable(m.cfg.DataDir, m.cfg.Role))
+	return newer
 }
 
 // lock keeps other processes from resuming, too. It returns nil if one has, or uses the data directory. The

@@ -285,6 +285,16 @@ func TestBecomes(t *testing.T) {
 	}
 }
 
+// TestReturnFromNewerKubernetes checks that only a new format keeps the old version from returning.
+func TestReturnFromNewerKubernetes(t *testing.T) {
+	b := started(t, `echo '{"format": 1, "kubernetes": "v1.999.0", "node": "shed"}' >"$DIR/version"; exit 1`)
+	b.resume(t.Context())
+	b.hasFailed("has ended")
+	if m, err := datadir.ReadMarker(b.dir); err != nil || m.Node != "shed" || b.m.isMarkedNewer() {
+		t.Errorf("the marker is %+v, %v", m, err)
+	}
+}
+
 // TestSecondProcess checks that a start by mistake does not disturb a trial.
 func TestSecondProcess(t *testing.T) {
 	b := started(t, "exit 1")
