@@ -174,6 +174,7 @@ func (a *Agent) wire() (err error) {
 		Certificate: a.identity.ServingCertificate,
 		ClientCAs:   a.identity.ClientCAs,
 		Reconnect:   a.identity.Reconnect,
+		ImageRelay:  a.imageTransport(),
 	}, a.informers)
 	return err
 }

@@ -24,6 +24,7 @@ import (
 	"skiff/agent/node"
 	"skiff/internal/apiclient"
 	"skiff/internal/clusterinfo"
+	"skiff/internal/imageshare"
 	"skiff/internal/informers"
 	"skiff/internal/networkpolicy"
 	"skiff/internal/pki"
@@ -275,6 +276,7 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		join.ServerTokensPath: servers.Admin(authority.Hash),
 		tunnelproto.Path:      cp.tunnels,
 		networkpolicy.Path:    cp.policyFeed,
+		imageshare.Path:       cp.imageRelay(),
 		clusterinfo.LeavePath: adminapi.Handler(cp.nodeKeys.Leave),
 
 		membership.Path:            &membership.Members{Store: cp.state.store, Self: cp.cfg.NodeName, Removed: cp.memberRemoved},
@@ -327,7 +329,8 @@ func (cp *controlPlane) makeNode(handler http.Handler) error {
 	if cfg.DisableAgent {
 		return nil
 	}
-	clientset, err := kubernetes.NewForConfig(apiclient.AsProgram("kubelet", apiclient.InProcess(handler, as("system:node:"+cfg.NodeName, user.NodesGroup))))
+	own := apiclient.AsProgram("kubelet", apiclient.InProcess(handler, as("system:node:"+cfg.NodeName, user.NodesGroup)))
+	clientset, err := kubernetes.NewForConfig(own)
 	if err != nil {
 		return err
 	}
@@ -345,6 +348,7 @@ func (cp *controlPlane) makeNode(handler http.Handler) error {
 		Recorder:    cp.events.NewRecorder("kubelet"),
 		Certificate: cp.kubelet.GetCertificate,
 		ClientCAs:   cp.state.pki.Client.Pool,
+		ImageRelay:  own.Transport,
 	}, cp.informers)
 	return err
 }

@@ -69,6 +69,9 @@ func (m *NodeIdentity) RESTConfig() *rest.Config { return m.restConfig() }
 // tries them.
 func (m *NodeIdentity) Servers() []string { return m.transport.orderedServers() }
 
+// Server returns the address of the server that gets the node's requests, HOST:PORT, "" if there is none yet.
+func (m *NodeIdentity) Server() string { return m.transport.connectedServer() }
+
 // Dial opens a TLS connection to one of the Servers with the node's certificate. protocols are for
 // ALPN.
 func (m *NodeIdentity) Dial(ctx context.Context, server string, protocols ...string) (net.Conn, error) {

@@ -35,6 +35,7 @@ func (k *Kubelet) apiConfig() api.Config {
 		Authenticator: k.deps.Authenticator, Authorizer: k.deps.Authorizer,
 		Cgroups: k.cgroups, SandboxImage: k.deps.SandboxImage, Machine: k.resources.machine.identity(),
 		TLS: k.cfg.TLS, DataDir: k.cfg.DataDir, LocalVolumes: k.localVolumes, VolumeUsage: k.volumes.Usage, Collectors: k.collectors(), Log: k.log,
+		SharedImages: k.imageHolder,
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"log/slog"
+	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
@@ -17,6 +18,7 @@ import (
 	"skiff/agent/kubelet/pod"
 	"skiff/agent/kubelet/volume"
 	"skiff/agent/kubelet/volume/csi"
+	"skiff/internal/imageshare"
 	"skiff/runtime/cri"
 )
 
@@ -55,6 +57,11 @@ type Deps struct {
 	// ImagesChanged receives when images may have been added or removed. If it is nil, the kubelet
 	// lists the images whenever it checks the runtime's status.
 	ImagesChanged <-chan struct{}
+
+	// ImageRelay sends the requests for images of other nodes to a server, and SharedImages are those that this
+	// node gives to others. Both may be nil.
+	ImageRelay   http.RoundTripper
+	SharedImages imageshare.Store
 
 	// Recorder records events. If it is nil, events are written with Client.
 	Recorder record.EventRecorder

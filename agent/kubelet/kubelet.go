@@ -35,6 +35,7 @@ import (
 	"skiff/agent/kubelet/volume/iscsi"
 	"skiff/agent/kubelet/volume/iscsi/initiator"
 	"skiff/agent/kubelet/volume/nfs"
+	"skiff/internal/imageshare"
 	"skiff/runtime/cri/instrumented"
 )
 
@@ -62,6 +63,9 @@ type Kubelet struct {
 	cgroups      *cgroup.Manager
 	users        *userns.Allocator
 	imageManager *image.Manager
+	// imagePeers gets images from other nodes, and imageHolder sends them.
+	imagePeers   *imageshare.Client
+	imageHolder  *imageshare.Holder
 	objects      objects.Source
 	trustBundles *trustbundle.Manager
 	certificates *podcertificate.Manager
@@ -127,10 +131,12 @@ func New(cfg Config, deps Deps) (*Kubelet, error) {
 		k.log.Warn("cannot remove links to deleted logs", "err", err)
 	}
 	k.events = newEvents(cfg, deps)
+	k.imagePeers = &imageshare.Client{Node: cfg.NodeName, Transport: deps.ImageRelay}
 	k.imageManager = image.New(deps.Images, k.events.recorder, image.Config{
 		Verification: cfg.Options.ImageVerification, RecordFile: filepath.Join(cfg.DataDir, "image-pulls.json"),
-		Providers: cfg.Options.CredentialProviders, Log: k.log,
+		Providers: cfg.Options.CredentialProviders, Peers: k.imagePeers, Log: k.log,
 	})
+	k.imageHolder = &imageshare.Holder{Store: deps.SharedImages, Access: k.imageManager.Access}
 	k.makeNode()
 	return k, nil
 }

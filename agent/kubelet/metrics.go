@@ -43,7 +43,7 @@ func (c certificateTTL) Collect(ch chan<- prometheus.Metric) {
 // collectors returns the metrics that the node's API serves: the kubelet's, and those of other
 // components on the node.
 func (k *Kubelet) collectors() []prometheus.Collector {
-	list := []prometheus.Collector{nodeName(k.cfg.NodeName), k.runtimeMetrics, k.pods, k.volumes, k.claims, metric.BuildInfo()}
+	list := []prometheus.Collector{nodeName(k.cfg.NodeName), k.runtimeMetrics, k.pods, k.volumes, k.claims, k.imagePeers, k.imageHolder, metric.BuildInfo()}
 	if k.deps.Certificate != nil {
 		list = append(list, certificateTTL(k.deps.Certificate))
 	}

@@ -179,6 +179,7 @@ func (n *Node) newKubelet(rt *Runtime, imagesChanged <-chan struct{}, onReady fu
 	}
 	if rt.daemon != nil {
 		deps.ImagesChanged = imagesChanged
+		deps.SharedImages = rt.daemon.SharedImages()
 		deps.SandboxDir = containerd.LayoutFor(n.cfg.DataDir).SandboxDir
 		deps.SandboxImage = rt.daemon.SandboxImage()
 		deps.OnPodCIDRs = n.network.setBlocks

@@ -16,6 +16,7 @@ import (
 	"github.com/containerd/containerd/v2/cmd/containerd/server"
 	"github.com/containerd/containerd/v2/pkg/cap"
 
+	"skiff/runtime/containerd/shared"
 	"skiff/runtime/cri"
 )
 
@@ -175,6 +176,11 @@ func (d *Daemon) Runtime() cri.Runtime { return &runtimeService{d} }
 
 // Images returns the CRI image service.
 func (d *Daemon) Images() cri.Images { return &imageService{d} }
+
+// SharedImages returns the images as other nodes get them.
+func (d *Daemon) SharedImages() shared.Store {
+	return shared.Store{Namespace: namespace, Images: d.services.client.ImageService(), Content: d.services.client.ContentStore()}
+}
 
 // SandboxImage returns the name of the image that sandboxes use.
 func (d *Daemon) SandboxImage() string { return d.cfg.Pause.Name }

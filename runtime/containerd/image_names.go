@@ -14,6 +14,8 @@ import (
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skiff/runtime/containerd/registry"
 )
 
 // nameImage gives an unpacked image a name, and makes CRI load it.
@@ -89,6 +91,12 @@ func (d *Daemon) manifestWith(ctx context.Context, image ocispec.Descriptor, dgs
 	i := slices.IndexFunc(children, func(c ocispec.Descriptor) bool { return c.Digest == dgst })
 	if i < 0 {
 		return nil, nil
+	}
+	// A pull only checks the manifests for this box's platform. As another one, an index can list a private image.
+	if p := children[i].Platform; p != nil && !platforms.NewMatcher(platforms.DefaultSpec()).Match(*p) {
+		if info, err := store.Info(ctx, image.Digest); err != nil || registry.Pulled(info) {
+			return nil, err
+		}
 	}
 	if ok, err := d.hasPlatform(ctx, children[i], platforms.DefaultSpec()); err != nil || !ok {
 		return nil, err

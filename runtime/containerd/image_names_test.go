@@ -125,6 +125,7 @@ func stepNames(t *testing.T, b *box) {
 			}
 		})
 	}
+	checkSharedImport(t, d, multi)
 	testExport(t, d, multi)
 }
 

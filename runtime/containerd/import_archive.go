@@ -85,8 +85,9 @@ func (d *Daemon) readArchive(ctx context.Context, tar io.Reader, base string) ([
 		}
 		return children, err
 	})
-	// The labels tell containerd's garbage collector what belongs to an image.
-	keep := images.SetChildrenLabels(store, images.FilterPlatforms(children, platforms.Default()))
+	// The labels tell containerd's garbage collector what belongs to an image. Content for other platforms stays,
+	// because other nodes may need it.
+	keep := images.SetChildrenLabels(store, children)
 	if err := images.Walk(ctx, keep, index); err != nil {
 		return nil, err
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/ttrpc"
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	bbolterrors "go.etcd.io/bbolt/errors"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
@@ -108,6 +109,11 @@ func damagedContent(err error) string {
 		return ""
 	}
 	return match[1]
+}
+
+// digestIn returns the digest in the name of a download, which is PREFIX-DIGEST or PREFIX-NAME@DIGEST.
+func digestIn(download string) digest.Digest {
+	return digest.Digest(download[strings.LastIndexAny(download, "-@")+1:])
 }
 
 var wrongDigest = regexp.MustCompile(`failed commit on ref "([^"]+)": unexpected commit digest`)

@@ -85,6 +85,8 @@ func stepPull(t *testing.T, b *box) {
 		t.Error("the image does not have the digest of its manifest")
 	}
 	checkImpostor(t, d, multi)
+	checkThieves(t, d, multi)
+	checkSharedPull(t, d, name, multi)
 	checkRemoval(t, d, name)
 	checkPlatforms(t, d, name, multi)
 }

@@ -15,8 +15,10 @@ import (
 	"github.com/containerd/log"
 	"github.com/containerd/plugin"
 	pluginregistry "github.com/containerd/plugin/registry"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
+	"skiff/internal/imageshare"
 	"skiff/runtime/containerd/registry"
 )
 
@@ -80,8 +82,9 @@ func (p *puller) Transfer(ctx context.Context, source, destination any, opts ...
 	auth, _ := ctx.Value(pullAuthKey{}).(*runtimeapi.AuthConfig)
 	from := p.files.Source(remote.Image(), auth)
 	from.Check = p.checkFree
+	from.Share(imageshare.FromContext(ctx), p.content())
 	if store, ok := destination.(*transferimage.Store); ok {
-		destination = checkedImages{store, from}
+		destination = checkedImages{store, from, p.content()}
 	}
 	service, release, err := p.hosts.get(remote.Image())
 	if err != nil {
@@ -89,23 +92,43 @@ func (p *puller) Transfer(ctx context.Context, source, destination any, opts ...
 	}
 	defer release()
 	ctx = withOwnDownloads(ctx, remote.Image())
-	err = service.Transfer(ctx, from, destination, opts...)
-	damaged := damagedContent(err)
-	if damaged == "" {
-		return registry.Explain(err)
+	for {
+		err := service.Transfer(ctx, from, destination, opts...)
+		if err == nil || ctx.Err() != nil {
+			return registry.Explain(err)
+		}
+		if again, abortErr := p.prepareRetry(ctx, from, err); !again {
+			return registry.Explain(errors.Join(err, abortErr))
+		}
 	}
-	// containerd would continue with what it has received.
-	if abortErr := p.content().Abort(ctx, damaged); abortErr != nil || !from.WithoutMirrors() {
-		return registry.Explain(errors.Join(err, abortErr))
+}
+
+// prepareRetry reports whether a pull that has failed can succeed without the nodes or mirrors that it has used.
+func (p *puller) prepareRetry(ctx context.Context, from *registry.Source, failure error) (bool, error) {
+	logger := log.G(ctx).WithError(failure).WithField("image", from.String())
+	damaged := damagedContent(failure)
+	if damaged != "" {
+		// containerd would continue with what it has received.
+		if err := p.content().Abort(ctx, damaged); err != nil {
+			return false, err
+		}
 	}
-	log.G(ctx).WithError(err).WithField("image", remote.Image()).Warn("a mirror sent damaged content, pulling from the registry itself")
-	return registry.Explain(service.Transfer(ctx, from, destination, opts...))
+	if from.Retry(digestIn(damaged)) {
+		logger.Warn("cannot get an image from another node, trying other sources")
+		return true, nil
+	}
+	if damaged == "" || !from.WithoutMirrors() {
+		return false, nil
+	}
+	logger.Warn("a mirror sent damaged content, pulling from the registry itself")
+	return true, nil
 }
 
 // checkedImages are the images on the node. They only accept what the registry has itself.
 type checkedImages struct {
 	*imageStore
-	from *registry.Source
+	from    *registry.Source
+	content content.Store
 }
 
 // imageStore has another name because the interface of destinations has a method Store.
@@ -114,6 +137,14 @@ type imageStore = transferimage.Store
 // ImageFilter implements transfer.ImageFilterer.
 func (c checkedImages) ImageFilter(h images.HandlerFunc, store content.Store) images.HandlerFunc {
 	return c.from.Filter(store, c.imageStore.ImageFilter(h, store))
+}
+
+// Store implements transfer.ImageStorer.
+func (c checkedImages) Store(ctx context.Context, desc ocispec.Descriptor, store images.Store) ([]images.Image, error) {
+	if err := c.from.CheckLayers(ctx, c.content, desc); err != nil {
+		return nil, err
+	}
+	return c.imageStore.Store(ctx, desc, store)
 }
 
 // pullAuthKey is the key of a pull's credentials in its context. CRI does not pass them on in a form

@@ -21,6 +21,7 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/warning"
 
+	"skiff/internal/imageshare"
 	"skiff/internal/networkpolicy"
 	"skiff/server/audit"
 	"skiff/server/flowcontrol"
@@ -93,7 +94,7 @@ func (c *call) resolve() error {
 
 func longRunning(info *request.RequestInfo) bool {
 	if !info.IsResourceRequest {
-		return strings.HasPrefix(info.Path, "/debug/pprof/") || info.Path == networkpolicy.Path
+		return strings.HasPrefix(info.Path, "/debug/pprof/") || info.Path == networkpolicy.Path || strings.HasPrefix(info.Path, imageshare.Path)
 	}
 	switch info.Verb {
 	case "watch", "proxy":

@@ -9,7 +9,7 @@
 //	/stats/summary
 //	/metrics, /metrics/resource, /metrics/cadvisor, /metrics/probes
 //
-// In addition, it serves the requests of package volumeapi.
+// In addition, it serves the requests of the packages volumeapi and imageshare.
 //
 // Clients authenticate with a client certificate or a bearer token. They need access to the node's
 // subresource for the path, or to nodes/proxy for most paths.
@@ -36,6 +36,7 @@ import (
 	"skiff/agent/kubelet/pod"
 	"skiff/agent/kubelet/stats"
 	"skiff/internal/connlimit"
+	"skiff/internal/imageshare"
 	"skiff/internal/linger"
 	"skiff/internal/resourcemetrics"
 	"skiff/internal/tlsconfig"
@@ -69,6 +70,8 @@ type Config struct {
 	VolumeUsage func(context.Context) map[types.UID][]statsapi.VolumeStats
 	// LocalVolumes handles the requests of volumeapi.
 	LocalVolumes http.Handler
+	// SharedImages handles the requests of imageshare.
+	SharedImages http.Handler
 	// Collectors are served at /metrics, in addition to the metrics of the process.
 	Collectors []prometheus.Collector
 	Log        *slog.Logger
@@ -114,6 +117,7 @@ func (s *Server) routes() {
 	}
 	s.mux.HandleFunc("/stats/summary", s.summary)
 	s.mux.Handle(volumeapi.Path, s.cfg.LocalVolumes)
+	s.mux.Handle(imageshare.NodePath, s.cfg.SharedImages)
 	s.mux.Handle("GET /metrics", metrics(s.cfg.Collectors))
 	s.mux.Handle("GET /metrics/probes", collected(s.cfg.Pods.Probes()))
 	s.mux.HandleFunc("GET /metrics/resource", s.text(s.stats.Resource))

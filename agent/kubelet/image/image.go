@@ -18,6 +18,7 @@ import (
 	"skiff/agent/kubelet/backoff"
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/image/provider"
+	"skiff/internal/imageshare"
 	"skiff/runtime/cri"
 )
 
@@ -44,6 +45,7 @@ type Manager struct {
 	verify    Verification
 	records   *pullRecords
 	providers *provider.Providers
+	peers     *imageshare.Client
 	log       *slog.Logger
 }
 
@@ -56,7 +58,9 @@ type Config struct {
 	RecordFile string
 	// Providers are plugins with credentials for all pods, or nil.
 	Providers *provider.Providers
-	Log       *slog.Logger
+	// Peers gets images from other nodes. Only the embedded runtime uses it. If it is nil, there are none.
+	Peers *imageshare.Client
+	Log   *slog.Logger
 }
 
 // New returns a Manager that uses events to record events.
@@ -64,10 +68,13 @@ func New(images cri.Images, events record.EventRecorder, cfg Config) *Manager {
 	m := &Manager{
 		images: images, events: events,
 		backoff: backoff.New(10*time.Second, 5*time.Minute),
-		verify:  cfg.Verification, providers: cfg.Providers, log: cfg.Log,
+		verify:  cfg.Verification, providers: cfg.Providers, peers: cfg.Peers, log: cfg.Log,
 	}
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)
+	}
+	if m.peers == nil {
+		m.peers = &imageshare.Client{}
 	}
 	var err error
 	m.records, err = openPullRecords(cfg.RecordFile)
@@ -94,7 +101,7 @@ func (m *Manager) RecordImported(ctx context.Context, names []string) error {
 	for _, name := range names {
 		resp, err := m.images.ImageStatus(ctx, &runtimeapi.ImageStatusRequest{Image: &runtimeapi.ImageSpec{Image: name}})
 		if err == nil && resp.GetImage() != nil {
-			err = m.records.recordImported(repository(name), resp.Image.Id)
+			err = m.records.recordImported(imageshare.Repository(name), resp.Image.Id)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("record that image %s was imported: %w", name, err))

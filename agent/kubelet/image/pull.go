@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/internal/hostnet"
+	"skiff/internal/imageshare"
 )
 
 func (m *Manager) pull(ctx context.Context, r Request, spec *runtimeapi.ImageSpec) (*runtimeapi.Image, error) {
@@ -33,7 +34,7 @@ func (m *Manager) pull(ctx context.Context, r Request, spec *runtimeapi.ImageSpe
 	}
 	defer release()
 	began := time.Now()
-	img, err := m.pullWithSecrets(ctx, r, spec)
+	img, sources, err := m.pullShared(ctx, r, spec)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -46,8 +47,8 @@ func (m *Manager) pull(ctx context.Context, r Request, spec *runtimeapi.ImageSpe
 	m.backoff.Forget(key(r))
 	m.failures.forget(key(r))
 	now := time.Now()
-	m.event(r, corev1.EventTypeNormal, "Pulled", fmt.Sprintf("Successfully pulled image %q in %v (%v including waiting). Image size: %v bytes.",
-		r.Image, now.Sub(began).Truncate(time.Millisecond), now.Sub(queued).Truncate(time.Millisecond), img.GetSize()))
+	m.event(r, corev1.EventTypeNormal, "Pulled", fmt.Sprintf("Successfully pulled image %q in %v (%v including waiting). Image size: %v bytes.%s",
+		r.Image, now.Sub(began).Truncate(time.Millisecond), now.Sub(queued).Truncate(time.Millisecond), img.GetSize(), sources))
 	return img, nil
 }
 
@@ -86,44 +87,44 @@ func classify(image string, err error) Error {
 
 // pullWithSecrets pulls the image, with the matching credentials if there are any, and records
 // which of them gave access.
-func (m *Manager) pullWithSecrets(ctx context.Context, r Request, spec *runtimeapi.ImageSpec) (*runtimeapi.Image, error) {
-	named, err := reference.ParseDockerRef(spec.Image)
-	if err != nil {
-		return nil, err
-	}
+func (m *Manager) pullWithSecrets(ctx context.Context, r Request, spec *runtimeapi.ImageSpec, named reference.Named, peers *imageshare.Pull) (*runtimeapi.Image, error) {
 	if err := m.records.recordIntent(named.String()); err != nil {
 		m.logRecordError(m.records.recordFailed(named.String()))
 		return nil, fmt.Errorf("record pull of image %q: %w", spec.Image, err)
 	}
-	img, secret, err := m.tryCredentials(ctx, r, spec)
+	img, used, err := m.tryCredentials(imageshare.NewContext(ctx, peers), r, spec)
 	if err != nil {
 		m.logRecordError(m.records.recordFailed(named.String()))
 		return nil, err
 	}
-	m.logRecordError(m.records.recordPulled(named.String(), named.Name(), img.Id, secret))
+	secret, public := used.source, used.auth == nil && peers.Anonymous()
+	if granted, found := peers.Found(); found { // the registry has not seen the credentials
+		secret, public = granted, granted == nil
+	}
+	m.logRecordError(m.records.recordPulled(named.String(), named.Name(), img.Id, secret, public))
 	return img, nil
 }
 
-// tryCredentials tries the matching credentials in turn. It also returns the Secret that gave
-// access, nil if none was needed.
-func (m *Manager) tryCredentials(ctx context.Context, r Request, spec *runtimeapi.ImageSpec) (*runtimeapi.Image, *pullSecret, error) {
+// tryCredentials tries the matching credentials in turn. It also returns those that gave
+// access, which are empty if none were needed.
+func (m *Manager) tryCredentials(ctx context.Context, r Request, spec *runtimeapi.ImageSpec) (*runtimeapi.Image, credential, error) {
 	credentials := append(lookup(spec.Image, r.Secrets), m.nodeCredentials(ctx, spec.Image)...)
 	if len(credentials) == 0 {
 		img, err := m.pullOnce(ctx, r, spec, nil)
-		return img, nil, err
+		return img, credential{}, err
 	}
 	var errs []error
 	for _, c := range credentials {
 		img, err := m.pullOnce(ctx, r, spec, c.auth)
 		if err == nil {
-			return img, c.source, nil
+			return img, c, nil
 		}
 		errs = append(errs, err)
 	}
 	if len(errs) == 1 {
-		return nil, nil, errs[0]
+		return nil, credential{}, errs[0]
 	}
-	return nil, nil, errors.Join(errs...)
+	return nil, credential{}, errors.Join(errs...)
 }
 
 func (m *Manager) pullOnce(ctx context.Context, r Request, spec *runtimeapi.ImageSpec, auth *runtimeapi.AuthConfig) (*runtimeapi.Image, error) {

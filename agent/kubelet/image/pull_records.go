@@ -14,6 +14,7 @@ import (
 	"github.com/distribution/reference"
 
 	"skiff/internal/atomicfile"
+	"skiff/internal/imageshare"
 )
 
 // maxPullSecrets limits how many Secrets are recorded per image, since tenants can create any
@@ -48,6 +49,8 @@ type recordedState struct {
 type access struct {
 	// Everyone is true if the image was pulled without a pod's credentials.
 	Everyone bool `json:"everyone,omitempty"`
+	// Public is true if the node's credentials were not needed either, so that pods on other nodes may use it.
+	Public bool `json:"public,omitempty"`
 	// Imported is true if an administrator has imported the image on the node, whether or not it
 	// was also pulled.
 	Imported bool         `json:"imported,omitempty"`
@@ -55,20 +58,7 @@ type access struct {
 }
 
 // pullSecret is a Secret whose credentials gave access to an image.
-type pullSecret struct {
-	UID       string `json:"uid"`
-	Namespace string `json:"namespace"`
-	Name      string `json:"name"`
-	// Hash is the hash of the credentials.
-	Hash string `json:"hash"`
-}
-
-// same reports whether s and o are the same Secret or contain the same credentials.
-func (p pullSecret) same(o pullSecret) bool { return p.isObject(o) || p.Hash != "" && p.Hash == o.Hash }
-
-func (p pullSecret) isObject(o pullSecret) bool {
-	return p.UID == o.UID && p.Namespace == o.Namespace && p.Name == o.Name
-}
+type pullSecret = imageshare.Secret
 
 // openPullRecords reads the file. If it is damaged, which only a disk error can cause, the records
 // start empty. Existing images then count as preloaded. Otherwise no pod could start on a node that
@@ -125,11 +115,15 @@ func (p *pullRecords) recordFailed(image string) error {
 }
 
 // recordPulled records that an image was pulled with the credentials of secret. nil means without
-// credentials.
-func (p *pullRecords) recordPulled(image, repository, id string, secret *pullSecret) error {
+// a pod's credentials, and public without the node's as well.
+func (p *pullRecords) recordPulled(image, repository, id string, secret *pullSecret, public bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.allow(repository, id, secret)
+	if a := p.state.Pulled[id][repository]; public {
+		a.Public = true
+		p.set(repository, id, a)
+	}
 	return p.end(image)
 }
 
@@ -173,7 +167,7 @@ func (p *pullRecords) allow(repository, id string, secret *pullSecret) {
 	case secret == nil:
 		a.Everyone, a.Secrets = true, nil
 	default:
-		a.Secrets = slices.DeleteFunc(slices.Clone(a.Secrets), secret.isObject)
+		a.Secrets = slices.DeleteFunc(slices.Clone(a.Secrets), secret.IsObject)
 		a.Secrets = append(a.Secrets, *secret)
 		a.Secrets = a.Secrets[max(0, len(a.Secrets)-maxPullSecrets):]
 	}
@@ -193,7 +187,7 @@ func (p *pullRecords) pulled(image reference.Named, id string, names []string) b
 	// The pod may also refer to the image by its ID, which is not in names.
 	byName := slices.Contains(names, image.String())
 	return !byName && len(p.state.Pulled[id]) > 0 || slices.ContainsFunc(p.state.Pulling, func(other string) bool {
-		return slices.Contains(names, other) && (!byName || repository(other) == image.Name())
+		return slices.Contains(names, other) && (!byName || imageshare.Repository(other) == image.Name())
 	})
 }
 
@@ -211,13 +205,11 @@ func (p *pullRecords) pulledAt(id string) (at time.Time, pulled bool) {
 	return p.written[id], pulled
 }
 
-// repository returns the repository of a full image name.
-func repository(image string) string {
-	named, err := reference.ParseNormalizedNamed(image)
-	if err != nil {
-		return ""
-	}
-	return named.Name()
+// get returns who may use an image.
+func (p *pullRecords) get(repository, id string) access {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state.Pulled[id][repository]
 }
 
 // allowed reports whether one of the credentials gives access to an image. They match if either the
@@ -230,7 +222,7 @@ func (p *pullRecords) allowed(repository, id string, credentials []credential) (
 		return true, nil
 	}
 	for _, c := range credentials {
-		i := slices.IndexFunc(a.Secrets, c.source.same)
+		i := slices.IndexFunc(a.Secrets, c.source.Same)
 		if i < 0 {
 			continue
 		}

@@ -3,6 +3,7 @@ package registry
 import (
 	"encoding/base64"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/remotes/docker"
@@ -27,6 +28,11 @@ func (s settings) credentials(registry string, pod *runtimeapi.AuthConfig) func(
 		}
 		return parseAuth(node)
 	}
+}
+
+// identifies reports whether the files have a password for one of the servers, or a header, which may contain one.
+func (s settings) identifies(hosts []docker.RegistryHost) bool {
+	return slices.ContainsFunc(hosts, func(h docker.RegistryHost) bool { return len(h.Header) > 0 || s.yaml.config(h.Host).Auth != nil })
 }
 
 // parseAuth returns a user name and a password, or only a refresh token.

@@ -80,8 +80,7 @@ func (f Files) load() (settings, error) {
 
 // hosts returns the servers for a registry, in the order in which they are tried. What is said about
 // this registry comes before what is said about all, and a directory before registries.yaml.
-func (s settings) hosts(registry string, auth *runtimeapi.AuthConfig) ([]docker.RegistryHost, error) {
-	g := &guard{}
+func (s settings) hosts(registry string, auth *runtimeapi.AuthConfig, g *guard) ([]docker.RegistryHost, error) {
 	options := config.HostOptions{UpdateClient: g.protect, Credentials: s.credentials(registry, auth)}
 	dir, err := s.hostDir(registry)
 	if err != nil {

@@ -28,6 +28,8 @@ type guard struct {
 	servers map[string]bool
 	// remote is true once one of them turned out to be on another machine.
 	remote atomic.Bool
+	// certified is true if the node has a client certificate for one of them.
+	certified bool
 }
 
 // allow sets the servers that may have any address.
@@ -56,6 +58,7 @@ func address(u *url.URL) string {
 // protect adds the guard to a client. containerd can call it several times for the same client.
 func (g *guard) protect(c *http.Client) error {
 	if t, ok := c.Transport.(*http.Transport); ok {
+		g.certified = g.certified || t.TLSClientConfig != nil && len(t.TLSClientConfig.Certificates) > 0
 		dial := t.DialContext
 		t.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := dial(ctx, network, addr)

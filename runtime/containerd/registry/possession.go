@@ -41,11 +41,15 @@ func (s *Source) Filter(store content.Store, next images.HandlerFunc) images.Han
 			return nil, err
 		}
 		children, err := next(ctx, desc)
+		if err != nil || !images.IsManifestType(desc.MediaType) {
+			return children, err
+		}
 		// containerd does not handle layers that are unpacked already, so the configuration must not be called one.
-		if err == nil && images.IsManifestType(desc.MediaType) && len(children) > 0 && images.IsLayerType(children[0].MediaType) {
+		if len(children) > 0 && images.IsLayerType(children[0].MediaType) {
 			return nil, notAnImageError{children[0].MediaType}
 		}
-		return children, err
+		s.manifests.Store(desc.Digest, slices.Clone(children))
+		return children, s.recordProofs(ctx, store, desc, children)
 	}
 }
 
@@ -58,26 +62,37 @@ func (s *Source) checkPossession(ctx context.Context, store content.Store, desc 
 	if err != nil {
 		return err
 	}
-	sources := strings.Split(info.Labels[labelSources], ",")
-	source := s.repositoryHash()
-	if slices.Contains(sources, source) {
+	// What the registry has proven says nothing about a node that claims to have one of its images.
+	proven := Proven(info, s.ref)
+	if proven && !s.withoutRegistry() {
 		return nil
 	}
 	if _, fetched := s.fetched.Load(desc.Digest); !fetched {
 		if err := s.compare(ctx, store, ocispec.Descriptor{MediaType: desc.MediaType, Digest: desc.Digest, Size: info.Size}); err != nil {
 			return fmt.Errorf("the node has %s from another registry, and this one does not prove that it has it as well: %w", desc.Digest, err)
 		}
+		s.fetched.Store(desc.Digest, true)
 	}
-	sources = append(sources, source)
+	if proven {
+		return nil
+	}
+	sources := append(strings.Split(info.Labels[labelSources], ","), repositoryHash(s.ref))
 	label := strings.Trim(strings.Join(sources[max(0, len(sources)-maxSources):], ","), ",")
 	_, err = store.Update(ctx, content.Info{Digest: desc.Digest, Labels: map[string]string{labelSources: label}}, "labels."+labelSources)
 	return err
 }
 
-// repositoryHash identifies the image's repository, including the port of the registry.
-func (s *Source) repositoryHash() string {
-	name := s.ref
-	if named, err := reference.ParseNormalizedNamed(s.ref); err == nil {
+// Pulled reports whether content has been part of a pull.
+func Pulled(info content.Info) bool { return info.Labels[labelSources] != "" }
+
+// Proven reports whether the repository of an image has proven that it has content.
+func Proven(info content.Info, image string) bool {
+	return slices.Contains(strings.Split(info.Labels[labelSources], ","), repositoryHash(image))
+}
+
+// repositoryHash identifies an image's repository, including the port of the registry.
+func repositoryHash(name string) string {
+	if named, err := reference.ParseNormalizedNamed(name); err == nil {
 		name = named.Name()
 	}
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(name)))[:32]
@@ -107,7 +122,7 @@ func (s *Source) compare(ctx context.Context, store content.Store, desc ocispec.
 
 // read reads a part of what the registry has. Without seek, it also downloads everything before that.
 func (s *Source) read(ctx context.Context, desc ocispec.Descriptor, offset int64, size int, seek bool) ([]byte, error) {
-	fetcher, err := s.resolver.Fetcher(ctx, s.ref)
+	fetcher, err := s.origin(ctx, s.ref)
 	if err != nil {
 		return nil, err
 	}

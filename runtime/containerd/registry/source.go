@@ -9,12 +9,15 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	"github.com/containerd/containerd/v2/core/transfer"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
+
+	"skiff/internal/imageshare"
 )
 
 // Source is an image in a registry, from which containerd's transfer service pulls.
@@ -28,8 +31,13 @@ type Source struct {
 	resolver remotes.Resolver
 	// mirrored is true once the image was looked up on mirrors, direct if they must not be used.
 	mirrored, direct atomic.Bool
-	// fetched has the digests of what was requested from the registry because the node did not have it.
+	// fetched has the digests of what was requested because the node did not have it, or to compare it.
 	fetched sync.Map
+	// manifests has the children of the image's manifests, and proofs the result of peers.Prove for them, by digest.
+	manifests, proofs sync.Map
+	// peers and present are the arguments of Share.
+	peers   *imageshare.Pull
+	present content.InfoProvider
 }
 
 // Source returns the image with a full name. auth are the credentials of the pod, or nil.
@@ -44,7 +52,11 @@ func (s *Source) hosts(registry string) ([]docker.RegistryHost, error) {
 	if err != nil {
 		return nil, err
 	}
-	hosts, err := settings.hosts(registry, s.auth)
+	g := &guard{}
+	hosts, err := settings.hosts(registry, s.auth, g)
+	if s.peers != nil && (g.certified || settings.identifies(hosts)) {
+		s.peers.SetPrivate()
+	}
 	if err != nil || len(hosts) < 2 {
 		return hosts, err
 	}
@@ -65,8 +77,12 @@ func (s *Source) WithoutMirrors() bool {
 func (s *Source) String() string { return s.ref }
 
 // Resolve implements transfer.ImageResolver.
-func (s *Source) Resolve(ctx context.Context) (string, ocispec.Descriptor, error) {
-	name, desc, err := s.resolver.Resolve(ctx, s.ref)
+func (s *Source) Resolve(ctx context.Context) (name string, desc ocispec.Descriptor, err error) {
+	if s.peers != nil {
+		name, desc, err = s.resolveShared(ctx)
+	} else {
+		name, desc, err = s.resolver.Resolve(ctx, s.ref)
+	}
 	if err != nil {
 		return name, desc, err
 	}
@@ -85,7 +101,10 @@ func (s *Source) SetResolverOptions(options ...transfer.ImageResolverOption) {
 
 // Fetcher implements transfer.ImageFetcher.
 func (s *Source) Fetcher(ctx context.Context, ref string) (transfer.Fetcher, error) {
-	f, err := s.resolver.Fetcher(ctx, ref)
+	f, err := s.origin(ctx, ref)
+	if s.peers != nil && !s.withoutRegistry() {
+		f = peerFetcher{s, f}
+	}
 	return fetcher{f, s}, err
 }
 

@@ -26,6 +26,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/imageshare"
 	"skiff/internal/networkpolicy"
 	"skiff/server/authz/rbac"
 )
@@ -93,6 +94,9 @@ func (a *Authorizer) Authorize(ctx context.Context, attrs authorizer.Attributes)
 		if f, ok := restricted[schema.GroupResource{Group: attrs.GetAPIGroup(), Resource: attrs.GetResource()}]; ok {
 			return f(a, ctx, r)
 		}
+	}
+	if !attrs.IsResourceRequest() && strings.HasPrefix(attrs.GetPath(), imageshare.Path) && attrs.GetVerb() == "post" {
+		return allow() // the handler checks that a pod of the node needs the image
 	}
 	if rbac.AnyAllows(a.rules, attrs) || !attrs.IsResourceRequest() && attrs.GetPath() == networkpolicy.Path && attrs.GetVerb() == "get" {
 		return allow()
