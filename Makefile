@@ -44,8 +44,12 @@ deps:
 payload: deps
 	@scripts/payload
 
+.PHONY: dashboard
+dashboard: deps
+	@scripts/dashboard
+
 .PHONY: build
-build: payload ## build bin/skiff, one executable without dynamic libraries
+build: payload dashboard ## build bin/skiff, one executable without dynamic libraries
 	@mkdir -p bin
 	$(GOBUILD) -o bin/skiff .
 
@@ -204,6 +208,14 @@ bench-ingress: build ## compare the ingress proxy with nginx, Caddy and the Trae
 bench-failover: build ## measure how fast the address of a load balancer moves to another node, for docs/load-balancers.md; needs root, takes 6 minutes
 	go test -run XXX -bench AddressFailover -benchtime $(or $(COUNT),10)x -timeout 30m ./test/bench
 
+.PHONY: bench-dashboard
+bench-dashboard: build ## measure the dashboard's first view and memory, also with 5,000 pods, for docs/dashboard.md; needs root
+	go test -run XXX -bench Dashboard -benchtime 1x -timeout 20m ./test/e2e
+
+.PHONY: pictures
+pictures: build ## take the pictures of the dashboard in docs/pictures; needs root
+	SKIFF_PICTURES=$(CURDIR)/docs/pictures go test ./test/e2e -count=1 -run 'TestDashboard$$' -v
+
 .PHONY: footprint
 footprint: build ## measure the resources and startup time of an idle server and an idle agent; needs root, takes 5 minutes
 	@scripts/footprint
@@ -212,6 +224,7 @@ footprint: build ## measure the resources and startup time of an idle server and
 dist: ## cross-build dist/skiff-ARCH for amd64, arm64, arm (v7) and riscv64, and their SHA256SUMS
 	@scripts/deps $(DIST_ARCHS)
 	@scripts/payload $(DIST_ARCHS)
+	@scripts/dashboard
 	@mkdir -p dist
 	for arch in $(DIST_ARCHS); do GOARCH=$$arch GOARM=7 $(GOBUILD) -o dist/skiff-$$arch . || exit 1; done
 	cd dist && sha256sum $(DIST_ARCHS:%=skiff-%) >SHA256SUMS

@@ -2,6 +2,8 @@ module skiff
 
 go 1.26.6
 
+ignore ./server/dashboard/web
+
 require (
 	aead.dev/minisign v0.3.0
 	filippo.io/age v1.3.2

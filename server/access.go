@@ -6,6 +6,7 @@ import (
 	"skiff/server/authn"
 	"skiff/server/authn/token"
 	"skiff/server/authz"
+	"skiff/server/dashboard"
 	"skiff/server/join"
 )
 
@@ -28,7 +29,7 @@ func (cp *controlPlane) makeAuthentication(joining authenticator.Token) (err err
 	})
 	cp.users = authn.New(authn.Config{
 		ClientCA: p.Client.Pool, Revoked: cp.nodeKeys.Revoked, FrontProxyCA: p.FrontProxy.Pool, Audiences: cp.issuer.Audiences(),
-		Anonymous: true, AnonymousPaths: cp.external.AnonymousPaths,
+		CertificateProofs: !cfg.Disabled("dashboard"), Anonymous: true, AnonymousPaths: cp.external.AnonymousPaths,
 		// External authenticators come last, because they may be slow.
 		Tokens: append([]authenticator.Token{accounts, joining}, cp.external.Tokens...),
 	})
@@ -43,6 +44,6 @@ func (cp *controlPlane) authorizer() (*authz.Authorizer, error) {
 	}
 	return authz.New(authz.Config{
 		Webhooks:  webhooks,
-		Informers: cp.informers, Client: cp.admin, AlwaysAllowPaths: []string{"/healthz", "/livez", "/readyz", join.AuthoritiesPath, join.ServersPath},
+		Informers: cp.informers, Client: cp.admin, AlwaysAllowPaths: []string{"/healthz", "/livez", "/readyz", join.AuthoritiesPath, join.ServersPath, dashboard.HistoryPath},
 	})
 }

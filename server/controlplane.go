@@ -45,6 +45,7 @@ import (
 	"skiff/server/carotation"
 	"skiff/server/controllers/csrapproving"
 	"skiff/server/crd"
+	"skiff/server/dashboard"
 	"skiff/server/encryption"
 	"skiff/server/join"
 	"skiff/server/membership"
@@ -230,7 +231,8 @@ func (cp *controlPlane) makeAPI() error {
 		OpenAPI:       openapi.NewPublisher(openapi.Config{Builtin: docs, Definitions: cp.crds, Remotes: cp.aggregator.OpenAPI, Logger: slog.Default()}),
 		Aggregator:    cp.aggregator,
 		Checks:        cp.checks(),
-		Paths:         cp.paths(published, joining),
+		Paths:         cp.paths(published, joining, rights),
+		Dashboard:     cp.dashboard(),
 		ClientCAs:     p.Client.Pool, MaxMemory: clientMemory(),
 		Protocols: map[string]func(net.Conn){peertls.Protocol: cp.state.network.Handle, upgrade.Protocol: cp.state.network.Handle},
 		Profiling: cfg.API.Profiling, MaxReads: cfg.API.MaxRequests, MaxWrites: cfg.API.MaxMutatingRequests, GoawayChance: cfg.API.GoawayChance,
@@ -264,7 +266,7 @@ func (cp *controlPlane) resources(rights *authz.Authorizer) []*registry.Resource
 
 // paths returns the handlers for paths outside of the Kubernetes API: the discovery of tokens and
 // CAs, joining, and the skiff commands.
-func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.Token) map[string]http.Handler {
+func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.Token, rights *authz.Authorizer) map[string]http.Handler {
 	authority := cp.state.pki.Server
 	servers := &join.ServerTokens{Store: cp.state.store, Now: time.Now}
 	return map[string]http.Handler{
@@ -277,6 +279,7 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		tunnelproto.Path:      cp.tunnels,
 		networkpolicy.Path:    cp.policyFeed,
 		imageshare.Path:       cp.imageRelay(),
+		dashboard.HistoryPath: cp.usageHistory(rights),
 		clusterinfo.LeavePath: adminapi.Handler(cp.nodeKeys.Leave),
 
 		membership.Path:            &membership.Members{Store: cp.state.store, Self: cp.cfg.NodeName, Removed: cp.memberRemoved},

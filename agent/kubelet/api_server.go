@@ -26,6 +26,15 @@ const portRetry = 5 * time.Second
 type apiServer struct {
 	// loopback is the address of the loopback port, nil while the API is not served.
 	loopback atomic.Pointer[net.TCPAddr]
+	// handler is nil until the API is served.
+	handler atomic.Pointer[api.Server]
+}
+
+// recordUsage is called whenever the node checks its resources, so that the history needs no timer of its own.
+func (a *apiServer) recordUsage() {
+	if handler := a.handler.Load(); handler != nil {
+		handler.RecordUsage()
+	}
 }
 
 func (k *Kubelet) apiConfig() api.Config {
@@ -51,6 +60,7 @@ func (k *Kubelet) DialAPI(ctx context.Context) (net.Conn, error) {
 // run serves the API until ctx is canceled.
 func (a *apiServer) run(ctx context.Context, cfg Config, conf api.Config, events *events) error {
 	handler := api.New(conf)
+	a.handler.Store(handler)
 	loopback, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		return fmt.Errorf("listen for the cluster's servers: %w", err)

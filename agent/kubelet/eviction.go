@@ -29,7 +29,7 @@ func (k *Kubelet) makeEviction() {
 		machine.MaxPIDs = stats.MaxThreads
 	}
 	k.eviction = eviction.New(opts.Eviction, eviction.Deps{
-		Pods: k.pods, Images: k.imageCollector, Node: machine, Changed: k.nodeStatus.syncSoon, Event: warn, Log: k.log,
+		Pods: k.pods, Images: k.imageCollector, Node: machine, Changed: k.nodeStatus.syncSoon, Event: warn, Checked: k.api.recordUsage, Log: k.log,
 	})
 	k.nodeStatus.pressure = k.eviction.Conditions
 }

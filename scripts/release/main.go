@@ -39,6 +39,8 @@ type release struct {
 	dist string
 	// payload has a directory for each architecture with the executables inside of skiff.
 	payload string
+	// dashboard has the built dashboard.
+	dashboard string
 	// example has a directory for each architecture with the images of the example application.
 	example string
 }
@@ -48,7 +50,7 @@ type release struct {
 var published = regexp.MustCompile(`^v\d+\.\d+\.\d+(-(alpha|beta|rc)\.\d+)?$`)
 
 func main() {
-	r := release{scripts: "scripts", dist: "dist", payload: "runtime/payload/files", example: "bin/example"}
+	r := release{scripts: "scripts", dist: "dist", payload: "runtime/payload/files", dashboard: "server/dashboard/files", example: "bin/example"}
 	date := flag.String("date", "", "time of the commit, RFC 3339")
 	archs := flag.String("archs", runtime.GOARCH, "architectures, separated by spaces")
 	key := flag.String("key", "", "minisign's private key; without one, a throw-away key is made")

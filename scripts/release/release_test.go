@@ -41,7 +41,9 @@ func newRelease(t *testing.T, key minisign.PrivateKey) *release {
 		version: "v0.3.0-rc.1", date: time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC), archs: []string{"amd64", "arm"},
 		url: "https://skiff.example/releases", key: key,
 		scripts: filepath.Join(dir, "scripts"), dist: filepath.Join(dir, "dist"), payload: filepath.Join(dir, "payload"), example: filepath.Join(dir, "example"),
+		dashboard: filepath.Join(dir, "dashboard"),
 	}
+	write(t, filepath.Join(r.dashboard, "libraries.json"), []byte(`[{"name":"@xterm/xterm","version":"6.0.0"}]`))
 	for name, text := range map[string]string{
 		"install.sh":                  "#!/bin/sh\nVERSION='@VERSION@'\nKEY='@KEY@'\nSUMS='@SUMS@'\nRELEASES='@RELEASES@'\n",
 		"systemd/skiff.service":       "ExecStart=/usr/local/bin/skiff server\n",
@@ -403,6 +405,9 @@ func TestSBOM(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(r.dist, sbomName))
 	if err != nil {
 		t.Fatal(err)
+	}
+	if !strings.Contains(string(text), `"pkg:npm/%40xterm/xterm@6.0.0"`) {
+		t.Error("the libraries of the dashboard are missing")
 	}
 	var bom struct {
 		Components []struct {

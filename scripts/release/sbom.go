@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"debug/buildinfo"
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -67,6 +68,11 @@ func (b *sbom) addSkiff(r *release, arch string) error {
 	if err != nil {
 		return err
 	}
+	bundled, err := b.bundled(r.dashboard)
+	if err != nil {
+		return err
+	}
+	depends = append(depends, bundled...)
 	var inside []cdx.Component
 	payload := os.DirFS(filepath.Join(r.payload, arch))
 	manifest, err := readManifest(payload)
@@ -127,6 +133,22 @@ func (b *sbom) program(arch, ref, name, version string, data []byte) (cdx.Compon
 	}
 	slices.Sort(linked)
 	return c, linked, nil
+}
+
+// bundled adds the JavaScript libraries in the dashboard, which its build has recorded in dir.
+func (b *sbom) bundled(dir string) (refs []string, err error) {
+	text, err := os.ReadFile(filepath.Join(dir, "libraries.json"))
+	if err != nil {
+		return nil, fmt.Errorf("the libraries of the dashboard: %w", err)
+	}
+	var libraries []struct{ Name, Version string }
+	if err := json.Unmarshal(text, &libraries); err != nil {
+		return nil, fmt.Errorf("the libraries of the dashboard: %w", err)
+	}
+	for _, l := range libraries {
+		refs = append(refs, b.library(l.Name, l.Version, "pkg:npm/"+strings.Replace(l.Name, "@", "%40", 1)+"@"+l.Version))
+	}
+	return refs, nil
 }
 
 func ours(m *debug.Module) bool { return m.Path == "skiff" }

@@ -145,9 +145,19 @@ type recorder struct {
 	http.ResponseWriter
 	code   int
 	record *audit.Record
+	// beforeHeader changes each header just before it is sent. Proxies replace and clear what is set earlier. It may
+	// be nil.
+	beforeHeader func(http.Header)
+}
+
+func (r *recorder) finishHeader() {
+	if r.beforeHeader != nil && r.code < http.StatusOK {
+		r.beforeHeader(r.Header())
+	}
 }
 
 func (r *recorder) WriteHeader(code int) {
+	r.finishHeader()
 	if r.code == 0 || r.code < http.StatusOK {
 		r.code = code
 	}
@@ -158,7 +168,8 @@ func (r *recorder) WriteHeader(code int) {
 }
 
 func (r *recorder) Write(b []byte) (int, error) {
-	if r.code == 0 {
+	if r.code < http.StatusOK {
+		r.finishHeader()
 		r.code = http.StatusOK
 		r.record.Respond(r.code)
 	}
@@ -167,6 +178,7 @@ func (r *recorder) Write(b []byte) (int, error) {
 
 // Flush implements http.Flusher.
 func (r *recorder) Flush() {
+	r.finishHeader()
 	if f, ok := r.ResponseWriter.(http.Flusher); ok {
 		f.Flush()
 	}

@@ -43,6 +43,8 @@ type Config struct {
 	// Paths are handlers of additional paths outside the API, such as "/openid/v1/jwks". A path
 	// with a trailing slash includes everything below it. Access requires authorization.
 	Paths map[string]http.Handler
+	// Dashboard serves /ui and the paths below it to everybody, without credentials. Nil serves none.
+	Dashboard http.Handler
 	// ClientCAs are the cluster's client CAs. Connections of clients with a certificate from them,
 	// such as nodes, don't count toward the connection limit. Nil counts all connections.
 	ClientCAs func() *x509.CertPool

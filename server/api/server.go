@@ -118,6 +118,10 @@ func (s *Server) chain(c *call) error {
 	if err := c.resolve(); err != nil { // parses verb, resource, namespace and name
 		return err
 	}
+	if c.isForDashboard() {
+		s.cfg.Dashboard.ServeHTTP(c.w, c.r)
+		return nil
+	}
 	if c.r.Method != http.MethodGet && !c.long {
 		growStack()
 	}
@@ -132,6 +136,10 @@ func (s *Server) chain(c *call) error {
 	if err != nil {
 		return err
 	}
+	if err := c.refuseOtherSites(); err != nil {
+		return err
+	}
+	c.confineForeignContent()
 	c.spreadClients()
 	cancel, err := c.setDeadline()
 	if err != nil {

@@ -39,6 +39,9 @@ type Config struct {
 	// an *errors.StatusError. It is called for each request. nil means that no certificate is
 	// revoked.
 	Revoked func(context.Context, *x509.Certificate) error
+	// CertificateProofs also accepts client certificates in tokens that are signed with their keys, which the
+	// dashboard makes.
+	CertificateProofs bool
 	// FrontProxyCA returns the CAs for certificates of front proxies; nil disables front proxies.
 	FrontProxyCA func() *x509.CertPool
 	// FrontProxyNames are the common names that front proxies may have; any if empty.
@@ -82,9 +85,13 @@ func New(cfg Config) *Authenticator {
 		a.requests = append(a.requests, newFrontProxy(cfg.FrontProxyCA, cfg.FrontProxyNames, cfg.Now))
 	}
 	if cfg.ClientCA != nil {
-		a.requests = append(a.requests, newClientCertificate(cfg.ClientCA, cfg.Now, cfg.Revoked, a.lifetimes))
+		certificates := newClientCertificate(cfg.ClientCA, cfg.Now, cfg.Revoked, a.lifetimes)
+		a.requests = append(a.requests, certificates)
+		if cfg.CertificateProofs {
+			a.tokens = append(tokens{certificateProof{certificates}}, a.tokens...)
+		}
 	}
-	if len(cfg.Tokens) > 0 {
+	if len(a.tokens) > 0 {
 		a.requests = append(a.requests, bearer{a.tokens})
 	}
 	return a

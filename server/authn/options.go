@@ -210,6 +210,14 @@ func (a *Options) External(domain string, issuer *token.Issuer) (*External, erro
 	return e, nil
 }
 
+// Providers returns the OpenID Connect issuers.
+func (e *External) Providers() []oidc.Provider {
+	if e.oidc == nil {
+		return nil
+	}
+	return e.oidc.Providers()
+}
+
 // Run reloads authentication-config when it changes, until ctx ends.
 func (e *External) Run(ctx context.Context) {
 	if e.oidc == nil || e.options.File == "" {

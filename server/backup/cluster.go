@@ -177,7 +177,8 @@ func addFiles(all map[string][]byte, dir, name string) error {
 	return err
 }
 
-// Path is the path at which administrators get a backup (POST, with a Request).
+// Path is the path at which administrators get a backup (POST, with a Request), and a Summary
+// of the regular ones (GET).
 const Path = "/skiff/v1/backup"
 
 // Request configures a backup.
@@ -186,8 +187,12 @@ type Request struct {
 	Passphrase string `json:"passphrase,omitempty"`
 }
 
-// ServeHTTP serves Path. The response is an archive.
+// ServeHTTP serves Path. The response to a POST is an archive.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet {
+		adminapi.Handler(s.summary).ServeHTTP(w, r)
+		return
+	}
 	var request Request
 	err := adminapi.ErrMethod(r)
 	if r.Method == http.MethodPost {

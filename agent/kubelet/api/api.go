@@ -123,6 +123,7 @@ func (s *Server) routes() {
 	s.mux.HandleFunc("GET /metrics/resource", s.text(s.stats.Resource))
 	s.mux.HandleFunc("GET /metrics/cadvisor", s.text(s.stats.Cadvisor))
 	s.mux.HandleFunc("GET "+resourcemetrics.Path, s.usage)
+	s.mux.HandleFunc("GET "+resourcemetrics.HistoryPath, s.history)
 }
 
 // ServeHTTP implements http.Handler.

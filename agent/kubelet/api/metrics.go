@@ -56,3 +56,12 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(report) // the client has disconnected
 }
+
+// history serves the usage of the last hours for the cluster's servers.
+func (s *Server) history(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	writeJSON(w, s.stats.History(query["pod"], !query.Has("latest")))
+}
+
+// RecordUsage keeps the history of the usage up to date. It must be called several times per minute.
+func (s *Server) RecordUsage() { s.stats.Record() }

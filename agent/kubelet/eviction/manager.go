@@ -69,6 +69,8 @@ type Deps struct {
 	Node   Node
 	// Changed is called when Conditions has changed.
 	Changed func()
+	// Checked is called after each regular check. It may be nil.
+	Checked func()
 	// Event records a warning about the node.
 	Event func(reason, message string)
 	Log   *slog.Logger
@@ -114,6 +116,9 @@ func (m *Manager) Run(ctx context.Context) error {
 			return ctx.Err()
 		case <-timer.C:
 			timer.Reset(m.sync(ctx))
+			if m.deps.Checked != nil {
+				m.deps.Checked()
+			}
 		}
 	}
 }

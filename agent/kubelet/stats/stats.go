@@ -1,10 +1,11 @@
 // Package stats reads the resource usage of the node, its pods and containers. It reads the files of
-// the kernel when a client asks, and does nothing in the meantime:
+// the kernel when a client asks, and once a minute for the history:
 //
 //	Summary    the kubelet's stats/summary API
 //	Usage      the resource metrics API, for kubectl top and autoscalers
 //	Resource   /metrics/resource
 //	Cadvisor   /metrics/cadvisor
+//	History    the last hours, for the dashboard
 package stats
 
 import (
@@ -72,6 +73,7 @@ type Collector struct {
 	mu       sync.Mutex
 	rates    rates
 	settings settings
+	history  history
 }
 
 // errNoCgroups is returned if the usage of pods is unknown.

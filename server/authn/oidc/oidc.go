@@ -17,6 +17,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -54,9 +55,22 @@ type Authenticator struct {
 
 // issuers are the issuers of one configuration.
 type issuers struct {
-	byURL map[string]*external.Authenticator
-	end   context.CancelFunc
+	byURL     map[string]*external.Authenticator
+	providers []Provider
+	end       context.CancelFunc
 }
+
+// Provider is an issuer at which users can sign in.
+type Provider struct {
+	Issuer, DiscoveryURL string
+	// ClientID is the first audience that is accepted.
+	ClientID string
+	// Client trusts the issuer's CAs, and only uses HTTPS.
+	Client *http.Client
+}
+
+// Providers returns the issuers in the order of the configuration.
+func (a *Authenticator) Providers() []Provider { return a.issuers.Load().providers }
 
 // New returns an Authenticator.
 func New(cfg Config) (*Authenticator, error) {
@@ -78,12 +92,12 @@ func (a *Authenticator) use(cfg *apiserver.AuthenticationConfiguration) error {
 	ctx, end := context.WithCancel(context.Background())
 	next := &issuers{byURL: map[string]*external.Authenticator{}, end: end}
 	for _, j := range cfg.JWT {
-		g, err := a.issuer(ctx, j)
+		g, provider, err := a.issuer(ctx, j)
 		if err != nil {
 			end()
 			return fmt.Errorf("issuer %s: %w", j.Issuer.URL, err)
 		}
-		next.byURL[j.Issuer.URL] = g
+		next.byURL[j.Issuer.URL], next.providers = g, append(next.providers, provider)
 	}
 	if before := a.issuers.Swap(next); before != nil {
 		before.end()
@@ -93,10 +107,10 @@ func (a *Authenticator) use(cfg *apiserver.AuthenticationConfiguration) error {
 
 // issuer returns upstream's authenticator with this package's key set and HTTP client, which have
 // limits.
-func (a *Authenticator) issuer(ctx context.Context, j apiserver.JWTAuthenticator) (*external.Authenticator, error) {
+func (a *Authenticator) issuer(ctx context.Context, j apiserver.JWTAuthenticator) (*external.Authenticator, Provider, error) {
 	client, err := newClient(j.Issuer.CertificateAuthority)
 	if err != nil {
-		return nil, err
+		return nil, Provider{}, err
 	}
 	k := newKeySet(j.Issuer, client, a.cfg.Algorithms, a.cfg.Now, a.cfg.Logger)
 	j.Issuer.DiscoveryURL = "" // the key set fetches it
@@ -105,9 +119,10 @@ func (a *Authenticator) issuer(ctx context.Context, j apiserver.JWTAuthenticator
 		SupportedSigningAlgs: a.cfg.Algorithms, DisallowedIssuers: a.cfg.OwnIssuers,
 	})
 	if err != nil {
-		return nil, err
+		return nil, Provider{}, err
 	}
-	return external.New(external.Config{Name: "issuer " + j.Issuer.URL, Authenticator: withUnavailable{t, j.Issuer.URL}, TTL: acceptedTTL, Now: a.cfg.Now}), nil
+	provider := Provider{Issuer: j.Issuer.URL, DiscoveryURL: k.discovery, ClientID: j.Issuer.Audiences[0], Client: client}
+	return external.New(external.Config{Name: "issuer " + j.Issuer.URL, Authenticator: withUnavailable{t, j.Issuer.URL}, TTL: acceptedTTL, Now: a.cfg.Now}), provider, nil
 }
 
 // withUnavailable returns a Status 503 if the issuer's keys are unavailable, so that users with a

@@ -1,0 +1,67 @@
+package api
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/authentication/user"
+)
+
+// The dashboard shares its origin with whatever pods, services, nodes and aggregated API servers answer
+// through this server. This file keeps browsers from mixing them up; see docs/adr/0045.
+
+// isForDashboard reports whether the request is for the dashboard's own paths, which need no credentials.
+func (c *call) isForDashboard() bool {
+	return c.s.cfg.Dashboard != nil && (c.info.Path == "/ui" || strings.HasPrefix(c.info.Path, "/ui/"))
+}
+
+// forwarded reports whether a program like kubectl proxy has sent the request with its own credentials. The browser
+// behind it, if any, sees that program's origin. A page cannot add the header to a navigation, a form or a WebSocket.
+func (c *call) forwarded() bool {
+	return len(c.r.Header["X-Forwarded-For"]) > 0 && c.sender.GetName() != user.Anonymous
+}
+
+// refuseOtherSites refuses what a page of another origin sends through a browser that has a client certificate. Unlike
+// a token, the browser uses that for every page (cross-site request forgery).
+func (c *call) refuseOtherSites() error {
+	if c.r.TLS == nil || len(c.r.TLS.PeerCertificates) == 0 || !fromOtherSite(c.r) || c.forwarded() {
+		return nil
+	}
+	return apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("a page of another site may not use the browser's client certificate"))
+}
+
+func fromOtherSite(r *http.Request) bool {
+	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
+		return site != "same-origin" && site != "none"
+	}
+	// Some browsers open WebSockets without that header. Libraries send made-up origins.
+	origin := r.Header.Get("Origin")
+	return origin != "" && origin != "https://"+r.Host && strings.HasPrefix(r.UserAgent(), "Mozilla/")
+}
+
+// confineForeignContent makes the response harmless for browsers if another server writes it.
+func (c *call) confineForeignContent() {
+	switch {
+	case c.proxy == nil && c.info.Subresource != "proxy" && c.info.Subresource != "log":
+	case c.forwarded():
+		c.rec.beforeHeader = varyByForwarder
+	default:
+		c.rec.beforeHeader = sandbox
+	}
+}
+
+// varyByForwarder keeps a cache from answering a browser's own request with a response that is not confined.
+func varyByForwarder(h http.Header) { h.Add("Vary", "X-Forwarded-For") }
+
+// sandbox gives a document an origin of its own, without scripts and forms. Browsers enforce all policies of a
+// response, so the other server's cannot weaken this one.
+func sandbox(h http.Header) {
+	h.Add("Content-Security-Policy", "sandbox")
+	// These would affect the whole origin.
+	for _, name := range []string{"Service-Worker-Allowed", "Clear-Site-Data", "Strict-Transport-Security", "Alt-Svc"} {
+		h.Del(name)
+	}
+}

@@ -1,0 +1,232 @@
+import axe from "axe-core";
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, afterEach, describe, it } from "node:test";
+import { env, kubectl, launch, signInAsAdmin } from "./browser";
+
+const browser = await launch();
+const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, locale: "en-US" });
+context.setDefaultTimeout(Number(env.PATIENCE ?? 60_000));
+const page = await context.newPage();
+const faults: string[] = [];
+page.on("pageerror", (error) => faults.push(error.message));
+page.on("dialog", (dialog) => (faults.push("a script of a tenant has run"), dialog.dismiss()));
+// Refused requests are logged as errors too, and are expected.
+page.on("console", (m) => m.type() === "error" && !/Failed to load resource/.test(m.text()) && faults.push(m.text()));
+
+const go = (path: string) => page.goto(`${env.SERVER}/ui/#/${path}`);
+const see = (text: string | RegExp) => page.getByText(text).filter({ visible: true }).first().waitFor();
+const button = (name: string) => page.getByRole("button", { name, exact: true });
+const press = (name: string) => button(name).last().click();
+const wiki = "resources/apps/deployments/home/wiki";
+
+const documented = ["overview", "workloads", "network", "logs", "editor", "phone"];
+
+/** Checks what is shown with axe, and takes its picture. */
+async function look(name: string) {
+  if (env.PICTURES && (documented.includes(name) || env.ALL_PICTURES)) {
+    await page.locator(".toast p").waitFor({ state: "detached" });
+    await page.screenshot({ path: `${env.PICTURES}/${name}.png`, caret: "initial" });
+  }
+  if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
+  const { violations }: axe.AxeResults = await page.evaluate("axe.run({ preload: false, resultTypes: ['violations'] })");
+  faults.push(...violations.map((v) => `${name}: ${v.id}: ${v.nodes[0].html} ${v.nodes[0].failureSummary}`));
+  if (await page.evaluate("document.documentElement.scrollWidth > innerWidth")) faults.push(`${name} is wider than the screen`);
+}
+
+async function confirm(action: string) {
+  await page.getByRole("dialog").getByRole("button", { name: action, exact: true }).click();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+}
+
+async function replace(from: string, to: string) {
+  await page.locator(".cm-line", { hasText: from }).last().click();
+  await page.keyboard.press("End");
+  for (const _ of from) await page.keyboard.press("Backspace");
+  await page.keyboard.insertText(to);
+}
+
+describe("the dashboard", () => {
+  after(() => browser.close());
+  afterEach(() => assert.deepEqual(faults.splice(0), []));
+
+  it("explains bad credentials, and signs in without sending the private key", async () => {
+    await go("");
+    await page.getByLabel("Or paste").fill("nonsense");
+    await press("Sign in");
+    await see("does not accept these credentials");
+    await look("sign-in");
+    const sent: string[] = [];
+    page.on("request", (r) => sent.push(JSON.stringify([r.url(), r.headers(), r.postData()])));
+    await signInAsAdmin(page);
+    const key = readFileSync(env.ADMIN, "utf8").match(/client-key-data: (\S+)/)![1];
+    const known = sent.join() + (await page.evaluate("JSON.stringify([sessionStorage, localStorage])"));
+    assert(!known.includes(key) && !known.includes(atob(key).split("\n")[1]));
+    assert.deepEqual(await context.cookies(), []);
+  });
+
+  it("shows workloads, requests, data and the cluster", async () => {
+    await go("workloads");
+    await press("Contents of wiki");
+    await page
+      .getByRole("button", { name: /Contents of wiki-/ })
+      .first()
+      .click();
+    await see("Container · skiff.test/box:v1");
+    await look("workloads");
+    for (const [path, text] of Object.entries({
+      network: "This service does not exist",
+      storage: "deleted with its claim",
+      images: "skiff.test/box",
+      nodes: "Ready",
+      events: "Scheduled",
+      resources: "Sensor",
+      cluster: /days left/,
+    })) {
+      await go(path);
+      await see(text);
+      await look(path);
+    }
+    await see("Leader");
+    await press("Download a backup");
+    await Promise.all([page.waitForEvent("download"), confirm("Download a backup")]);
+  });
+
+  it("follows and searches the logs of all pods, as text", async () => {
+    await go(`${wiki}/logs`);
+    await page.getByText("<img src=x onerror=alert(1)>").nth(1).waitFor();
+    await page.getByLabel("Search the logs").fill("/pages/");
+    await page.getByText("<img src=x").first().waitFor({ state: "detached" });
+    await page
+      .locator("mark")
+      .nth(Math.min(await page.locator("mark").count(), 499))
+      .waitFor();
+    await page.emulateMedia({ colorScheme: "dark" });
+    await look("logs");
+  });
+
+  it("opens a shell, and plots the usage", async () => {
+    await go(`${wiki}/shell`);
+    await see(/[~/] #/);
+    await page.keyboard.type("printf '\\033[38;2;9;200;9m%s\\n' sum$((40+2))\n");
+    await see("sum42");
+    await look("shell");
+    await go(`${wiki}/usage`);
+    await page.getByRole("img", { name: /Memory over time, at most [1-9]/ }).waitFor();
+    await look("usage");
+    await page.emulateMedia({ colorScheme: "light" });
+  });
+
+  it("scales, restarts and rolls back", async () => {
+    await go("resources/apps/deployments/home/photos");
+    await see("app=photos");
+    await look("object");
+    await press("Restart");
+    await confirm("Restart");
+    await page.getByRole("link", { name: "Revisions" }).click();
+    await see("Revision 2");
+    await press("Roll back");
+    await see(/− .*restartedAt/);
+    await confirm("Roll back");
+    await see("Revision 3");
+    await go(wiki);
+    await press("Scale");
+    await page.getByRole("spinbutton").fill("3");
+    await confirm("Scale");
+    await see("3/3 ready");
+  });
+
+  it("helps with the schema, and explains mistakes", async () => {
+    await go(`${wiki}/yaml`);
+    await replace("replicas: 3", "replicas: [");
+    await press("Review changes");
+    await see(/Line \d+ is not valid YAML/);
+    await replace("replicas: [", "replicas: 2");
+    await see("Number of desired pods");
+    await page.evaluate("scrollTo(0, 0)");
+    await look("editor");
+    await press("Review changes");
+    await see(/\+ +replicas: 2/);
+    await confirm("Apply");
+  });
+
+  it("loses nothing if an object changes, or the session ends, during an edit", async () => {
+    await go("resources/core/configmaps/home/settings/yaml");
+    await replace("color: red", "color: blue");
+    kubectl('patch configmap settings -p {"data":{"size":"large"}}');
+    await page.evaluate(`sessionStorage.session = JSON.stringify({ ...JSON.parse(sessionStorage.session), token: "revoked" })`);
+    await page.reload();
+    await see("Your session has ended");
+    await signInAsAdmin(page);
+    await press("Review changes");
+    await see("Those changes are kept");
+    kubectl('patch configmap settings -p {"data":{"color":"green"}}');
+    await press("Apply");
+    await see("nothing was applied");
+    await see("somebody else has also changed data.color");
+    await look("conflict");
+    await confirm("Apply");
+    assert.equal(kubectl("get configmap settings -o jsonpath={.data}"), '{"color":"blue","size":"large"}');
+  });
+
+  it("creates custom resources, and lists them live by their columns", async () => {
+    await go("create");
+    await page.locator(".cm-line").last().click();
+    await page.keyboard.insertText(
+      "{apiVersion: home.example/v1, kind: Sensor, metadata: {name: door, namespace: home}, spec: {room: hall}}",
+    );
+    await press("Review changes");
+    await confirm("Apply");
+    await page.keyboard.press("Control+k");
+    await page.getByLabel("A name or a kind").fill("sensors");
+    await page.keyboard.press("Enter");
+    await see("hall");
+    kubectl('patch sensor door --type merge -p {"spec":{"room":"<b>attic</b>"}}');
+    await see("<b>attic</b>");
+  });
+
+  it("says what is wrong, also in the dark and on a phone", async () => {
+    await go("");
+    await see("The container main keeps stopping, with exit code 3.");
+    await page.getByRole("img", { name: /Memory over time, at most [1-9]/ }).waitFor();
+    if (env.PICTURES) await page.waitForTimeout(30_000); // for the plots to fill
+    await look("overview");
+    await page.emulateMedia({ colorScheme: "dark" });
+    await page.setViewportSize({ width: 390, height: 800 });
+    await look("phone");
+    for (const [path, text] of Object.entries({ workloads: "mqtt", network: "wiki.home.example", [wiki]: "app=wiki" })) {
+      await go(path);
+      await see(text);
+      await look(`phone-${path.split("/").pop()}`);
+    }
+    await page.setViewportSize({ width: 1280, height: 800 });
+    await press("Sign out");
+  });
+
+  it("gives a token its rights and no more, and keeps it from tenants' pages", async () => {
+    await go(wiki);
+    await page.getByLabel("Stay signed in").check();
+    await page.getByLabel("Or paste").fill(kubectl("create token guest"));
+    await press("Sign in");
+    await page.locator('button[title*="not allowed"]:disabled', { hasText: "Scale" }).waitFor();
+    await page.locator(".tabs").getByRole("link", { name: "Logs" }).waitFor();
+    assert.equal(await page.getByRole("link", { name: "Shell" }).count(), 0);
+    await go("workloads");
+    await see("photos");
+    const bait = await context.newPage();
+    const response = await bait.goto(`${env.SERVER}/api/v1/namespaces/home/services/wiki:80/proxy/`);
+    assert.match(await response!.text(), /localStorage/);
+    assert.deepEqual([await bait.title(), await bait.evaluate("origin")], ["", "null"]);
+    await bait.close();
+    await press("Sign out");
+    assert.equal(await page.evaluate("localStorage.session"), undefined);
+  });
+
+  it("signs in with OpenID Connect, but not by somebody else's link", async () => {
+    await page.goto(`${env.SERVER}/ui/?code=c&state=planted`);
+    await see("was not started in this tab");
+    await page.getByRole("button", { name: /Sign in with/ }).click();
+    await see("id:ann");
+    await see("You are not allowed to see this");
+  });
+});

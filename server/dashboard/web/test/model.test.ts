@@ -1,0 +1,63 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { known, pathOf } from "../src/api/resources";
+import { diff } from "../src/model/diff";
+import { printable, quantity } from "../src/model/format";
+import { merge, mergePatch } from "../src/model/merge";
+import { diagnosePod } from "../src/model/problems";
+import { placeOf } from "../src/model/schema";
+import { fromYAML, toYAML } from "../src/model/yaml";
+
+test("a name cannot lead to another path", () => {
+  for (const name of ["..", ".", "", "web/proxy/steal"]) assert.throws(() => pathOf(known.pods, "a", name));
+  assert.equal(pathOf(known.pods, "a", "b?c"), "/api/v1/namespaces/a/pods/b%3Fc");
+});
+
+test("quantities and hostile text", () => {
+  assert.deepEqual(["250m", "2Ki", "1e3", "1E", undefined].map(quantity), [0.25, 2048, 1000, 1e18, 0]);
+  assert.equal(printable("\x1b[31mred\x1b[0m\r\u202e\tx"), "red\tx");
+});
+
+test("edits of different containers are merged, and those of one field reported", () => {
+  const pod = (a: number, b: number) => ({
+    containers: [
+      { name: "a", image: a },
+      { name: "b", image: b },
+    ],
+  });
+  const conflicts: string[] = [];
+  assert.deepEqual(merge(pod(1, 1), pod(2, 1), pod(1, 3), conflicts), pod(2, 3));
+  assert.deepEqual(merge(pod(1, 1), pod(2, 1), pod(3, 1), conflicts), pod(2, 1));
+  assert.deepEqual(conflicts, ["containers[a].image"]);
+  assert.deepEqual(mergePatch({ a: 1, b: { c: 1, d: 1 } }, { b: { c: 2, d: 1 } }), { a: null, b: { c: 2 } });
+});
+
+test("differences", () => {
+  assert.deepEqual(
+    diff("a\nb\nc\n", "a\nc\nd\n").map((l) => l.type),
+    ["same", "removed", "same", "added"],
+  );
+});
+
+test("YAML means the same as to kubectl", () => {
+  assert.equal(fromYAML("{apiVersion: v1, kind: A, metadata: {name: a}, mode: 0644}")[0].mode, 420);
+  assert.equal(toYAML({ a: "yes", b: "0644" }), 'a: "yes"\nb: "0644"\n');
+  assert.deepEqual(placeOf(["spec:", "  containers:", "  - name: a", "    image: b"]), {
+    parents: ["spec", "containers"],
+    key: "image",
+  });
+});
+
+test("problems of pods", () => {
+  const what = (status: object) =>
+    diagnosePod({ metadata: { name: "a" }, spec: { containers: [{ name: "c", image: "i" }] }, status }, undefined, 0)?.what;
+  const waiting = (reason: string, terminated?: object) =>
+    what({ containerStatuses: [{ name: "c", state: { waiting: { reason } }, lastState: { terminated } }] });
+  assert.equal(waiting("ContainerCreating"), undefined);
+  assert.match(waiting("ImagePullBackOff")!, /image i cannot be pulled/);
+  assert.match(waiting("CrashLoopBackOff", { reason: "OOMKilled", exitCode: 137 })!, /out of memory/);
+  assert.match(
+    what({ conditions: [{ type: "PodScheduled", reason: "Unschedulable", message: "1 Insufficient cpu." }] })!,
+    /enough CPU left/,
+  );
+});
