@@ -131,7 +131,7 @@ func ReservedLabel(key string) bool {
 }
 
 // Parts lists the valid values of Disable. Disabling controllers also disables manifests.
-var Parts = []string{"dns", "proxy", "scheduler", "controllers", "manifests", "local-storage", "servicelb", "network-policy", "image-sharing", "ingress", "dashboard"}
+var Parts = []string{"dns", "proxy", "scheduler", "controllers", "manifests", "local-storage", "servicelb", "network-policy", "image-sharing", "ingress", "dashboard", "helm-controller"}
 
 // OptionalAPIs lists the valid values of Enable.
 var OptionalAPIs = definitions.APIs

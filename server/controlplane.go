@@ -66,6 +66,7 @@ import (
 	"skiff/server/registry/metrics"
 	"skiff/server/registry/rbac"
 	"skiff/server/registry/resource"
+	"skiff/server/staticfiles"
 	"skiff/server/tunnel"
 	"skiff/store"
 )
@@ -94,6 +95,8 @@ type controlPlane struct {
 	serving       *pki.Certificate
 	// kubelet is the serving certificate of this server's node.
 	kubelet *pki.Certificate
+	// clientCertificate identifies this server as a client of nodes, and of the API of other servers.
+	clientCertificate *pki.Certificate
 	// kubeconfig is the administrator's kubeconfig, nil if none is written.
 	kubeconfig *pki.KubeconfigFile
 	issuer     *token.Issuer
@@ -194,8 +197,7 @@ func (cp *controlPlane) makeAPI() error {
 	if err != nil {
 		return err
 	}
-	toNodes, err := p.Certificate(pki.APIServerKubeletClient())
-	if err != nil {
+	if cp.clientCertificate, err = p.Certificate(pki.APIServerKubeletClient()); err != nil {
 		return err
 	}
 	if cp.serving, err = p.Certificate(pki.APIServer(cp.servingNames())); err != nil {
@@ -213,7 +215,7 @@ func (cp *controlPlane) makeAPI() error {
 	if cp.audit, err = cfg.openAuditLog(); err != nil {
 		return err
 	}
-	cp.nodes = cp.nodeConnector(toNodes)
+	cp.nodes = cp.nodeConnector(cp.clientCertificate)
 	if err := cp.makeAggregator(); err != nil {
 		return err
 	}
@@ -283,6 +285,7 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		clusterinfo.LeavePath: adminapi.Handler(cp.nodeKeys.Leave),
 
 		membership.Path:            &membership.Members{Store: cp.state.store, Self: cp.cfg.NodeName, Removed: cp.memberRemoved},
+		staticfiles.Path:           cp.cfg.staticFiles(),
 		backup.Path:                cp.backup(),
 		SettingsPath:               adminapi.Handler(cp.settings),
 		carotation.Path:            cp.caRotation,
@@ -317,7 +320,8 @@ func (cp *controlPlane) admissionChain(rights authorizer.UnconditionalAuthorizer
 		Informers: cp.informers, Client: cp.admin, Authorizer: rights, Tolerations: cp.cfg.NodeLoss.tolerations(),
 		ExternalIPs: cp.cfg.ExternalIPCIDRs, Options: cp.cfg.Admission.options, Starter: cp.bootstrapUser, WebhookMetrics: cp.webhooks,
 		Params: cp.policyParams, PolicyMetrics: cp.policies, ServiceLB: !cp.cfg.loadBalancer().Disabled,
-		NetworkPolicies: !cp.cfg.Disabled("network-policy"),
+		NetworkPolicies:      !cp.cfg.Disabled("network-policy"),
+		HasOwnHelmDefinition: cp.hasOwnHelmDefinition, HelmDisabled: cp.cfg.Disabled("helm-controller") || cp.cfg.Disabled("controllers"),
 		Services: &nodeconn.ServiceDialer{
 			Services: cp.informers.Services().Lister(), Endpoints: cp.informers.EndpointSlices().Lister(), Nodes: cp.nodes,
 		},

@@ -146,6 +146,7 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 		LocalVolumes: localVolumes, CustomResources: usage, Dynamic: custom, Definitions: l.crds, StandardDefinitions: cfg.standardDefinitions(),
 		OptionalAPIs: cfg.Enable, Ingress: cfg.Ingress, DisableIngress: cfg.Disabled("ingress"),
 		Client: clientset, Metadata: meta, Informers: l.informers, StartInformers: startInformers, Events: l.events, Clock: clock.RealClock{}, Logger: slog.Default(),
+		Helm: l.helm(), HasOwnHelmDefinition: l.hasOwnHelmDefinition,
 		RootCA:           l.state.pki.Server.PEM,
 		SignToken:        l.issuer.IssueLegacy,
 		IsTokenPermanent: l.issuer.HasPermanentKey,

@@ -36,6 +36,7 @@ func imagesCommand() *cli.Command {
 			UsageText: "skiff images export FILE [NAME...]   (without names: all images; - is standard output)",
 			Flags:     flags(platformFlag("fail unless the archive works on this platform, such as linux/arm64")), Action: exportImages,
 		},
+		bundleCommand(),
 		{
 			Name: "remove", Usage: "remove images", UsageText: "skiff images remove NAME...",
 			Flags: flags(&cli.BoolFlag{Name: "force", Usage: "remove images that pods use", DisableDefaultText: true}, dryRun), Action: removeImages,
@@ -47,7 +48,7 @@ func imagesCommand() *cli.Command {
 	}
 	return &cli.Command{
 		Name: "images", Usage: "manage the images on this box",
-		UsageText:   "skiff images import FILE...\nskiff images list\nskiff images pull NAME...\nskiff images export FILE [NAME...]\nskiff images remove NAME...\nskiff images prune",
+		UsageText:   "skiff images import FILE...\nskiff images list\nskiff images pull NAME...\nskiff images export FILE [NAME...]\nskiff images bundle FILE SOURCE...\nskiff images remove NAME...\nskiff images prune",
 		Subcommands: subcommands, Action: unknownSubcommand("images", subcommands),
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 // expected are the names that may exist in a directory before the first start: files that users
 // have put there for skiff, and files left by a command or an interrupted start.
-var expected = []string{"bin", "images", "lock", "manifests", "registries", "registries.yaml", "static-pods", "token", "version"}
+var expected = []string{"bin", "images", "lock", "manifests", "registries", "registries.yaml", "static", "static-pods", "token", "version"}
 
 // foreignNames returns the names in a directory without a marker that do not belong to skiff, so
 // that `skiff uninstall` does not delete other files after a mistyped --data-dir. A directory that

@@ -21,6 +21,8 @@ const (
 	StaticPodsDir  = "static-pods"
 	RegistriesDir  = "registries"
 	RegistriesFile = "registries.yaml"
+	// StaticDir contains the users' archives of Helm charts.
+	StaticDir = "static"
 )
 
 // PKI returns the directory of the CAs and certificates in the data directory dir.

@@ -3,7 +3,7 @@
 //	runc, container-monitor         run containers
 //	containerd-shim-runc-v2         runs those of other runtimes, and of the clients of containerd's socket
 //	skiff-cni                       the built-in CNI plugin
-//	kubectl                         runs as `skiff kubectl`
+//	kubectl                         runs as `skiff kubectl`, and as Helm
 //	pause                           the program in the pause image
 //
 // scripts/payload builds them from the versions in go.mod, runc with the patch in runc/, and writes them to

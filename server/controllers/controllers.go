@@ -41,6 +41,7 @@ import (
 	"skiff/server/controllers/ephemeralvolume"
 	"skiff/server/controllers/flowschema"
 	"skiff/server/controllers/garbagecollector"
+	"skiff/server/controllers/helm"
 	"skiff/server/controllers/ingress"
 	"skiff/server/controllers/job"
 	"skiff/server/controllers/kubedns"
@@ -118,6 +119,9 @@ type Deps struct {
 	// Ingress configures the built-in ingress proxy.
 	Ingress        ingress.Options
 	DisableIngress bool
+	// Helm and HasOwnHelmDefinition are those of helm.Config.
+	Helm                 helm.Helm
+	HasOwnHelmDefinition func(context.Context) bool
 	// ClusterDNS contains the addresses of the service kube-dns, at most one per IP family. It is
 	// empty if Skiff does not manage the cluster's DNS.
 	ClusterDNS []netip.Addr
@@ -172,6 +176,10 @@ func All(d Deps) ([]reconcile.Controller, error) {
 	ev := func(component string) record.EventRecorder { return d.Events.NewRecorder(component) }
 	devices, web := newDeviceControllers(d), d.ingressControllers()
 	upgrades := upgrade.New(d.Upgrade, d.Dynamic, d.Definitions, d.Informers, d.Clock)
+	charts := helm.New(helm.Config{
+		Helm: d.Helm, HasOwnDefinition: d.HasOwnHelmDefinition,
+		Client: d.Client, Dynamic: d.Dynamic, Metadata: d.Metadata, Definitions: d.Definitions, Events: ev("helm-controller"),
+	})
 	list := []reconcile.Controller{
 		// Prerequisites of namespaces, nodes and pods.
 		kubernetesservice.New(d.Client, d.Informers, d.APIServer),
@@ -235,6 +243,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		}),
 
 		definitions.New(d.Dynamic, d.Metadata, d.StandardDefinitions, d.OptionalAPIs),
+		charts.Placeholder(),
 		storageversionmigrator.New(d.Client, d.Metadata),
 		upgrades.Placeholder(),
 
@@ -243,7 +252,7 @@ func All(d Deps) ([]reconcile.Controller, error) {
 		garbagecollector.New(garbagecollector.Config{
 			Discovery: d.Client.Discovery(), Metadata: d.Metadata, Shared: sharedInformers(d.Informers), Usage: d.CustomResources,
 			DiscoveryChanged: d.DiscoveryChanged, Aggregated: d.IsAggregated,
-			Seen:   func(r schema.GroupResource) { devices.seen(r); web.Seen(r); upgrades.Seen(r) },
+			Seen:   func(r schema.GroupResource) { devices.seen(r); web.Seen(r); upgrades.Seen(r); charts.Seen(r) },
 			Events: ev("garbage-collector-controller"), Clock: d.Clock, Logger: d.Logger,
 		}),
 	}

@@ -14,7 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/metadata"
+	"k8s.io/client-go/rest"
+
 	"skiff/server/api"
+	"skiff/server/controllers/definitions"
+	"skiff/server/crd/crdtest"
 	"skiff/server/openapi"
 	"skiff/server/registry/builtin"
 	"skiff/server/registry/core"
@@ -35,15 +41,20 @@ func newCluster(t *testing.T) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv, err := api.New(api.Config{
+	srv, custom := crdtest.NewServer(t, api.Config{
 		Store: storetest.NewMemory(t), OpenAPI: documents,
 		Resources: builtin.Resources(builtin.Deps{Core: core.Deps{ServiceCIDRs: []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}}}),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	listener := httptest.NewServer(srv)
 	t.Cleanup(listener.Close)
+	config, standard := &rest.Config{Host: listener.URL}, definitions.AllStandard(func(string) bool { return false })
+	installer := definitions.New(dynamic.NewForConfigOrDie(config), metadata.NewForConfigOrDie(config), standard, nil)
+	for _, s := range standard {
+		if _, err := installer.Reconcile(t.Context(), string(s)); err != nil {
+			t.Fatal(err)
+		}
+		custom.AwaitServed(t.Context(), s.Resource())
+	}
 	c := &cluster{env: environment(t, listener.URL)}
 	c.applied = sync.OnceValue(c.apply)
 	return c

@@ -80,7 +80,7 @@ type rule struct {
 
 // leaves are packages that do not depend on any component of Skiff. All packages may import them.
 var leaves = []string{
-	"internal/atomicfile", "internal/configfile", "internal/connlimit", "internal/conntrack", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/hostnet", "internal/imageshare", "internal/informers", "internal/ingressconfig", "internal/initsystem", "internal/linger", "internal/memory",
+	"internal/atomicfile", "internal/configfile", "internal/connlimit", "internal/conntrack", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/helmchart", "internal/hostnet", "internal/imageshare", "internal/informers", "internal/ingressconfig", "internal/initsystem", "internal/linger", "internal/memory",
 	"internal/metric", "internal/mounts", "internal/nearest", "internal/netnstest", "internal/networkpolicy", "internal/ociruntime", "internal/printable", "internal/process", "internal/quantity", "internal/resourcemetrics", "internal/rmtree", "internal/runstate", "internal/safepath", "internal/seconds", "internal/tlsconfig", "internal/userlimit", "internal/version", "internal/volumeapi", "internal/volumes", "internal/wallclock", "internal/wellknown", "scripts",
 	"internal/release", "internal/upgrade",
 }
@@ -112,7 +112,7 @@ var rules = []rule{
 	{"agent/join", access, "a node's identity does not depend on its components"},
 	{"agent/tunnel", []string{"internal/tunnelproto"}, "both ends of a tunnel share its protocol, and nothing else"},
 
-	{"server", append([]string{"server/...", "store/...", "scheduler", "agent/...", "proxy/...", "internal/tunnelproto"}, access...),
+	{"server", append([]string{"server/...", "store/...", "scheduler", "agent/...", "proxy/...", "runtime/payload", "internal/tunnelproto"}, access...),
 		"only this package wires the components of a server; the box's node runs in the same process, and a server joins with a token like an agent"},
 	{"server/api", []string{"server/admission", "server/audit", "server/discovery", "server/fieldmanager", "server/flowcontrol", "server/openapi", "server/registry", "server/transcode", "server/typeconverter", "server/websocket", "store"},
 		"verbs work with any resource: they depend on the registry, not on its kinds"},
@@ -149,6 +149,7 @@ var rules = []rule{
 	{"server/join", []string{"server/adminapi", "internal/pki", "store"}, "tokens for agents are Secrets; those for servers are in the store, outside of the API"},
 	{"server/networkpolicyfeed", nil, "the feed reads the cluster through informers, and knows nothing of how nodes enforce policies"},
 	{"server/imagerelay", []string{"internal/nodeutil"}, "the relay decides which node gets an image, and does not interpret its content"},
+	{"server/staticfiles", nil, "files are served, whatever they contain"},
 	{"server/tunnel", []string{"internal/tunnelproto"}, "a tunnel identifies nodes by name, and does not interpret the data"},
 	{"server/peertls", []string{"internal/pki"}, "servers identify one another by their certificates"},
 	{"server/reconcile", append([]string{"server/reconcile/..."}, access...), "the engine accesses the cluster only through the API"},

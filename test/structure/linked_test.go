@@ -33,6 +33,7 @@ var weight = map[string]string{
 	"github.com/intel/goresctrl/pkg/rdt": "the tag no_rdt: Kubernetes does not use Intel's cache allocation",
 	"github.com/russross/blackfriday":    "the tag urfave_cli_no_docs: no manual page is generated",
 	"golang.org/x/net/trace":             "the tag grpcnotrace: its debug pages are not served",
+	"helm.sh/helm":                       "Helm is a mode of the embedded kubectl",
 	"k8s.io/kubectl":                     "kubectl is a separate executable",
 }
 

@@ -26,6 +26,7 @@ import (
 	"skiff/server/admission/defaulttolerationseconds"
 	"skiff/server/admission/denyserviceexternalips"
 	"skiff/server/admission/eventratelimit"
+	"skiff/server/admission/helmchartrestriction"
 	"skiff/server/admission/lifecycle"
 	"skiff/server/admission/limitranger"
 	"skiff/server/admission/nodedeclaredfeatures"
@@ -117,6 +118,9 @@ var table = []row{
 			Services: b.Informers.Services().Lister(), IngressClasses: b.live.ingressClasses,
 		})
 	}},
+	{name: "HelmChartRestriction", mode: alwaysOn, new: func(b *builder) admission.Plugin {
+		return helmchartrestriction.Plugin{Authorizer: b.Authorizer, HasOwnDefinition: b.HasOwnHelmDefinition, Disabled: b.HelmDisabled}
+	}},
 	{name: "MutatingAdmissionPolicy", new: func(b *builder) admission.Plugin { return policy.NewMutating(b.policies()) }},
 	{name: "MutatingAdmissionWebhook", new: func(b *builder) admission.Plugin {
 		if b.mutating == nil {
@@ -154,6 +158,9 @@ type Deps struct {
 	ServiceLB bool
 	// NetworkPolicies is set if Skiff enforces them.
 	NetworkPolicies bool
+	// HasOwnHelmDefinition and HelmDisabled are those of helmchartrestriction.Plugin.
+	HasOwnHelmDefinition func(context.Context) bool
+	HelmDisabled         bool
 	// Services connects to the services of webhooks; nil disables all webhooks.
 	Services webhook.Services
 	// Starter is webhook.Config.Starter, and WebhookMetrics are the metrics of webhooks. Both may

@@ -1,0 +1,50 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"path/filepath"
+	"slices"
+
+	"skiff/internal/datadir"
+	"skiff/internal/helmchart"
+	"skiff/internal/memory"
+	"skiff/runtime/payload"
+	"skiff/server/controllers/definitions"
+	"skiff/server/controllers/helm"
+	"skiff/server/staticfiles"
+)
+
+func (c *Config) staticFiles() staticfiles.Dir {
+	return staticfiles.Dir(filepath.Join(c.DataDir, datadir.StaticDir))
+}
+
+// hasOwnHelmDefinition reports whether Skiff has installed the definition of HelmCharts.
+func (cp *controlPlane) hasOwnHelmDefinition(ctx context.Context) bool {
+	d, err := cp.crds.Load(ctx, helmchart.Charts.GroupResource().String())
+	return err != nil || d == nil || definitions.IsOwn(d) // in doubt, objects are restricted
+}
+
+// helm returns what runs Helm, nil if the controller is disabled.
+func (l leader) helm() helm.Helm {
+	if l.cfg.Disabled("helm-controller") {
+		return nil
+	}
+	return &helm.Process{
+		API: l.api, BoxMemory: boxMemory(),
+		Kubectl: func() (string, error) {
+			memory.ReleaseAfterWork()
+			dir, err := payload.Stage(filepath.Join(l.cfg.DataDir, "bin"), payload.Kubectl)
+			return filepath.Join(dir, payload.Kubectl), err
+		},
+		Static: staticfiles.Cluster{
+			Own: l.cfg.staticFiles(),
+			Others: func() []string {
+				return slices.DeleteFunc(slices.Clone(l.servers()), func(s string) bool { return s == l.addrs.hostPort() })
+			},
+			TLS: func() *tls.Config {
+				return &tls.Config{RootCAs: l.state.pki.Server.Pool(), GetClientCertificate: l.clientCertificate.GetClientCertificate}
+			},
+		},
+	}
+}

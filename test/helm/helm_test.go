@@ -1,0 +1,103 @@
+package helm
+
+import (
+	"debug/buildinfo"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"golang.org/x/tools/txtar"
+
+	"skiff/internal/helmchart"
+	"skiff/runtime/payload"
+)
+
+var unpack = sync.OnceValues(func() (string, error) { return payload.StageInMemory(payload.Kubectl) })
+
+func kubectl(t *testing.T) string {
+	t.Helper()
+	path, err := unpack()
+	if errors.Is(err, payload.ErrMissing) {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+const chartFile = "-- app/Chart.yaml --\n{apiVersion: v2, name: app, version: 1.0.0}\n"
+
+// search writes the files of a txtar archive to the working directory, and returns the images of some of them.
+func search(t *testing.T, files string, s helmchart.ImageSearch) ([]string, error) {
+	t.Helper()
+	tree, err := txtar.FS(txtar.Parse([]byte(files)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(t.TempDir())
+	if err := os.CopyFS(".", tree); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat("app"); err == nil {
+		if out, err := exec.Command("tar", "-czf", "app.tgz", "app").CombinedOutput(); err != nil {
+			t.Fatalf("tar: %v: %s", err, out)
+		}
+	}
+	s.StaticDir = "."
+	result, err := helmchart.Run(t.Context(), kubectl(t), helmchart.Request{Images: &s, Memory: 128 << 20}, nil)
+	return result.Images, err
+}
+
+func TestImages(t *testing.T) {
+	files, err := os.ReadFile(filepath.Join("testdata", "images.txtar"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for source, want := range map[string]string{
+		"plain.yaml": "cron:1 data:1 init:1 listed:1 operated:1",
+		"app":        "a:file b:chart c:chart d:chart hook:1",
+		"app.tgz":    "a:file b:chart c:chart d:chart hook:1",
+		"manifests":  "a:secret b:config c:7 d:x,y hook:1",
+	} {
+		got, err := search(t, string(files), helmchart.ImageSearch{Sources: []string{source}, ValuesFiles: []string{"values.yaml"}})
+		if !slices.Equal(got, strings.Fields(want)) {
+			t.Errorf("%s: %q, %v, want %s", source, got, err, want)
+		}
+	}
+}
+
+func TestBadInput(t *testing.T) {
+	const template = chartFile + "-- app/templates/t.yaml --\n"
+	for _, c := range []struct{ source, files, want string }{
+		{"none.yaml", "", "none.yaml: no such file"},
+		{"values.yaml", "-- values.yaml --\nreplicas: 1\n", "needs --values"},
+		{"app", template + "{{ nope }}", `(app/templates/t.yaml:1): function "nope" not defined`},
+		{"app", chartFile + "-- app/values.schema.json --\n" + `{"required": ["host"]}`, "missing property 'host'"},
+		{"app", "-- app/Chart.yaml --\n{apiVersion: v2, name: app, version: 1.0.0, dependencies: [{name: db}]}", "helm dependency build"},
+		{"app", template + `{{ $s := "x" }}{{ range until 40 }}{{ $s = cat $s $s }}{{ end }}`, "more than the 128 MiB"},
+		{"app", template + `{{ $d := dict }}{{ $_ := set $d "d" $d }}{{ print $d }}`, "more than the 128 MiB"},
+	} {
+		if _, err := search(t, c.files, helmchart.ImageSearch{Sources: []string{c.source}}); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%q: %v, want %s", c.files, err, c.want)
+		}
+	}
+}
+
+// TestTrimmed notices if the edits of scripts/trim-helm no longer remove these libraries.
+func TestTrimmed(t *testing.T) {
+	info, err := buildinfo.ReadFile(kubectl(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, module := range info.Deps {
+		if slices.Contains([]string{"wazero", "pq", "go-crypto", "govalidator"}, filepath.Base(module.Path)) {
+			t.Errorf("kubectl links %s", module.Path)
+		}
+	}
+}
