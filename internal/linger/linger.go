@@ -109,11 +109,16 @@ func (c *Conn) Close() error {
 	return nil
 }
 
+// awaitRead waits until a Read that began before Close has returned. Later ones fail at once.
+func (c *Conn) awaitRead() {
+	c.reading.Lock()
+	defer c.reading.Unlock()
+}
+
 // linger discards incoming data until the other end has closed the connection.
 func (c *Conn) linger() {
 	defer c.all.Add(-1)
-	c.reading.Lock() // until a concurrent Read has returned
-	defer c.reading.Unlock()
+	c.awaitRead()
 	defer c.tcp.Close() // nothing more will be read
 	var discarded [512]byte
 	for end := time.Now().Add(MaxDuration); time.Now().Before(end); {
