@@ -241,8 +241,9 @@ func (h *withTLS) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.TLS == nil {
 		r.TLS = stateOf(h.conn)
 	}
-	if stream := h.server.serve(w, r); stream != nil {
-		stream.conn, _ = h.conn.NetConn().(*connection)
+	conn, _ := h.conn.NetConn().(*connection)
+	if stream := h.server.serve(w, r, conn); stream != nil {
+		stream.conn = conn
 		stream.run(r)
 	}
 }

@@ -1,0 +1,60 @@
+package api_test
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+
+	"skiff/server/api"
+)
+
+// TestAnonymousStreams checks that a client without credentials loses its connection if it holds many responses
+// by leaving no room for them, and keeps it if it reads as many.
+func TestAnonymousStreams(t *testing.T) {
+	const room, requests = 20, 100
+	server, client := certificate(t)
+	s := serveWith(t, server, func(c *api.Config) {
+		c.MaxMemory = room * 32 << 10
+		c.Dashboard = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "page") })
+	})
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	client.NextProtos = []string{"h2"}
+	conn, err := tls.Dial("tcp", s.addr, client)
+	check(err)
+	defer conn.Close()
+	reader, err := (&http2.Transport{}).NewClientConn(conn)
+	check(err)
+	for range requests {
+		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+s.addr+"/ui/", nil)
+		response, err := reader.RoundTrip(r)
+		check(err)
+		_, err = io.Copy(io.Discard, response.Body)
+		check(errors.Join(err, response.Body.Close()))
+	}
+
+	conn, err = tls.Dial("tcp", s.addr, client)
+	check(err)
+	defer conn.Close()
+	check(conn.SetDeadline(time.Now().Add(time.Minute)))
+	_, err = io.WriteString(conn, http2.ClientPreface)
+	frames := http2.NewFramer(conn, conn)
+	check(errors.Join(err, frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize})))
+	block := []byte("\x82\x87\x04\x04/ui/") // GET, https and the path (RFC 7541, appendix A)
+	for i := range uint32(requests) {
+		_ = frames.WriteHeaders(http2.HeadersFrameParam{StreamID: 2*i + 1, BlockFragment: block, EndStream: true, EndHeaders: true}) // fails once it is closed
+	}
+	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the connection stays open")
+	}
+}
