@@ -10,7 +10,7 @@ import (
 // name or address, because it could impersonate the server.
 func (l leader) nodeApproval() csrapproving.Config {
 	return csrapproving.Config{
-		ServerNames:  l.serverNames,
+		ServerNames: l.serverNames, IsServer: l.state.store.IsServer,
 		ServiceCIDRs: l.cfg.ServiceCIDRs, ClusterCIDRs: l.cfg.ClusterCIDRs, NodeAt: l.tunnels.NodeAt,
 	}
 }

@@ -48,6 +48,8 @@ type Config struct {
 	// ServerNames returns the names and addresses of all API servers. A node with a certificate for
 	// one of them could impersonate an API server.
 	ServerNames func(context.Context) (pki.Names, error)
+	// IsServer reports whether a name is that of a server or a witness. Nodes with such a name are trusted.
+	IsServer func(name string) bool
 	// ServiceCIDRs and ClusterCIDRs are the address ranges of services and pods.
 	ServiceCIDRs, ClusterCIDRs []netip.Prefix
 	// NodeAt returns the node that is connected from an address, or "" if there is none.

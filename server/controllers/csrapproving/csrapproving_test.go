@@ -264,6 +264,7 @@ func TestReservedNames(t *testing.T) {
 		for name, want := range map[string]string{
 			"server":                 `NodeNameTaken: "server" is a name of the server, choose another --node-name`,
 			"kubernetes.default.svc": `"kubernetes.default.svc" is a name of the server`,
+			"witness":                `"witness" is a name of the server`,
 			"localhost":              `"localhost" is a name of the server`,
 			"box.example.com":        `"box.example.com" is a name of the server`,
 			"Upper":                  `"Upper" is not a valid node name`,

@@ -100,7 +100,8 @@ func start(t *testing.T) *cluster {
 		csrapproving.New(c.admin, f, clk, csrapproving.Config{
 			ServerNames:  func(context.Context) (pki.Names, error) { return names.Names(), nil },
 			ServiceCIDRs: []netip.Prefix{serviceRange}, ClusterCIDRs: []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16")},
-			NodeAt: func(ip netip.Addr) string { return c.connected[ip] },
+			IsServer: func(name string) bool { return name == "witness" },
+			NodeAt:   func(ip netip.Addr) string { return c.connected[ip] },
 		}),
 		newKeys(c.admin, f, keys, clk), tokencleaner.New(c.admin, clk),
 		csrsigning.New(c.admin, f, clk, csrsigning.Config{Client: p.Client, Serving: p.Server}),

@@ -45,6 +45,9 @@ func (r *reconciler) reserved(ctx context.Context, name string) (string, error) 
 	if msgs := validation.IsDNS1123Subdomain(name); len(msgs) > 0 || len(name) > maxNodeName {
 		return fmt.Sprintf("%q is not a valid node name", name), nil
 	}
+	if r.IsServer(name) { // a witness, or a server without an agent, has no Node that would hold the name
+		return fmt.Sprintf("%q is a name of the server", name), nil
+	}
 	servers, err := r.ServerNames(ctx)
 	if err != nil {
 		return "", err
