@@ -27,6 +27,8 @@ type Release struct {
 	FailurePolicy, ServerSide, Driver              string
 	ForceConflicts, TakeOwnership, CreateNamespace bool
 	Timeout                                        time.Duration
+	// DeleteHooks is that of the last Revision. No other hooks run when the release is uninstalled.
+	DeleteHooks string
 }
 
 // Source says where the archive of a chart is, and how to get it.
@@ -61,6 +63,9 @@ func NewTarget(c *Chart) *Release {
 	if timeout, err := time.ParseDuration(c.Spec.Timeout); err == nil && timeout > 0 {
 		r.Timeout = min(timeout, 24*time.Hour)
 	}
+	if known := c.Status.Release; known != nil {
+		r.DeleteHooks = known.DeleteHooks
+	}
 	return r
 }
 
@@ -77,9 +82,9 @@ func NewRelease(c *Chart, overrides Settings, objects Objects) (*Release, error)
 		CA: []byte(s.RepoCA), PassCredentials: s.AuthPassCredentials, Insecure: s.InsecureSkipTLSVerify, PlainHTTP: s.PlainHTTP,
 	}
 	r.Set, r.TakeOwnership, r.CreateNamespace = s.Set, s.TakeOwnership, s.CreateNamespace
-	r.FailurePolicy = cmp.Or(overrides.FailurePolicy, s.FailurePolicy, "reinstall")
+	r.FailurePolicy = cmp.Or(overrides.FailurePolicy, s.FailurePolicy)
 	r.ServerSide = cmp.Or(overrides.ServerSide, s.ServerSide, "auto")
-	r.ForceConflicts = *cmp.Or(overrides.ForceConflicts, s.ForceConflicts, new(false))
+	r.ForceConflicts = *cmp.Or(overrides.ForceConflicts, s.ForceConflicts, new(true))
 	if err := r.addValues("HelmChart", s.Settings, objects); err != nil {
 		return nil, err
 	}

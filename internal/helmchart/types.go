@@ -109,6 +109,8 @@ type Revision struct {
 	Revision  int    `json:"revision"`
 	Chart     string `json:"chart"`
 	Version   string `json:"version"`
+	// DeleteHooks is a hash of the hooks that run when the release is uninstalled, "" if there are none.
+	DeleteHooks string `json:"deleteHooks,omitempty"`
 }
 
 // ReleaseNamespace returns the namespace of the chart's release.

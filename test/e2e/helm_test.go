@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -207,16 +208,21 @@ func testChartFailures(c charts) {
 	uid := c.uid()
 
 	// The policy reinstall does not remove a release for a chart that it could not install.
-	c.apply(c.manifest(repo + ", set: {immutable: 'true', label: 'not valid'}"))
+	c.apply(c.manifest(repo + ", failurePolicy: reinstall, set: {immutable: 'true', label: 'not valid'}"))
 	c.awaitStatus("the failed release stays")
 	c.apply(c.manifest(repo + ", failurePolicy: abort, set: {immutable: 'true'}"))
 	c.awaitStatus("Aborted")
 	c.apply(c.manifest(repo + ", failurePolicy: retry, set: {immutable: 'true'}"))
 	c.awaitStatus("Deployed: app 4.0.0 is revision 3")
+	// By default, a release that has worked is never removed: neither while it fails, nor when the mistake is corrected.
+	c.apply(c.manifest(repo + ", set: {immutable: 'true', text: rejected}"))
+	c.awaitStatus("immutable")
+	c.apply(c.manifest(repo + ", set: {immutable: 'true'}"))
+	c.awaitStatus("Deployed: app 4.0.0 is revision")
 	if c.uid() != uid {
 		c.t.Error("an object was replaced")
 	}
-	c.apply(c.manifest(repo + ", set: {immutable: 'true', text: replaced}"))
+	c.apply(c.manifest(repo + ", failurePolicy: reinstall, set: {immutable: 'true', text: replaced}"))
 	c.awaitText("replaced")
 	c.awaitStatus("Deployed: app 4.0.0 is revision 1")
 }
@@ -238,6 +244,50 @@ func testChartTenant(c charts) {
 			c.t.Errorf("%v: %s", args, r.Stdout+r.Stderr)
 		}
 	}
+	testForgedRecord(c)
+}
+
+// testForgedRecord changes Helm's record as the tenant of the release's namespace can, so that it lists an object
+// of somebody else, and has a hook.
+func testForgedRecord(c charts) {
+	c.name = "forged"
+	chart := "chartContent: " + base64.StdEncoding.EncodeToString([]byte(packChart(c.t, "1.0.0")))
+	c.apply(c.manifest(chart))
+	c.awaitStatus("is revision 1")
+	c.Kubectl("create", "configmap", "victim", "-n", "kube-system")
+	const configMap = "{apiVersion: v1, kind: ConfigMap, metadata: {namespace: kube-system, name: %s}}"
+	c.forgeRecord(1, func(record map[string]any) {
+		record["manifest"] = record["manifest"].(string) + "\n---\n# forged\n" + fmt.Sprintf(configMap, "victim")
+	})
+	c.apply(c.manifest(chart + ", set: {text: second}"))
+	c.awaitStatus("is revision 2")
+	c.forgeRecord(2, func(record map[string]any) {
+		record["hooks"] = []any{map[string]any{"name": "hook", "kind": "ConfigMap", "events": []string{"pre-delete"}, "manifest": "# forged\n" + fmt.Sprintf(configMap, "hook")}}
+	})
+	c.Kubectl("delete", "helmchart", c.name, "--timeout=60s")
+	if got := c.Kubectl("get", "configmap", "victim", "hook", "-n", "kube-system", "--ignore-not-found", "-o", "name"); got != "configmap/victim\n" {
+		c.t.Errorf("kube-system has %q", got)
+	}
+	c.await("hooks for the deletion are left out", "events", "--field-selector", "involvedObject.name="+c.name)
+}
+
+// forgeRecord changes a revision, which is JSON with gzip in base64.
+func (c charts) forgeRecord(revision int, change func(map[string]any)) {
+	check := func(err error) {
+		if err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	name := fmt.Sprintf("sh.helm.release.v1.%s.v%d", c.name, revision)
+	stored := c.Kubectl("get", "secret", name, "-n", c.name, "-o", "go-template={{base64decode .data.release}}")
+	unzipped, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(stored)))
+	check(err)
+	var record map[string]any
+	check(json.NewDecoder(unzipped).Decode(&record))
+	change(record)
+	text, err := json.Marshal(record) // Helm also reads it without gzip
+	check(err)
+	c.Kubectl("patch", "secret", name, "-n", c.name, "-p", fmt.Sprintf(`{"stringData": {"release": %q}}`, base64.StdEncoding.EncodeToString(text)))
 }
 
 // testBundle runs a chart's hook from an image whose registry is gone.

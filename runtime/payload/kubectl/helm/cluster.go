@@ -32,6 +32,7 @@ import (
 type cluster struct {
 	release   *helmchart.Release
 	helm      *action.Configuration
+	records   *records
 	config    *rest.Config
 	client    kubernetes.Interface
 	discovery discovery.CachedDiscoveryInterface
@@ -59,7 +60,8 @@ func connect(socket *os.File, release *helmchart.Release) (*cluster, error) {
 	if err := c.helm.Init(c, release.Namespace, release.Driver); err != nil {
 		return nil, err
 	}
-	c.helm.KubeClient = kubeClient{kube.New(c)}
+	c.records = &records{Driver: c.helm.Releases.Driver, c: c}
+	c.helm.KubeClient, c.helm.Releases.Driver = kubeClient{kube.New(c), release}, c.records
 	return c, nil
 }
 
@@ -89,7 +91,8 @@ var dialer = net.Dialer{Timeout: 30 * time.Second}
 // dial also knows the names of services, as a pod would.
 func (c *cluster) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	host, port, _ := net.SplitHostPort(address)
-	if labels := strings.Split(host, "."); len(labels) > 2 && labels[2] == "svc" {
+	// Other suffixes may be names on the internet, which a tenant must not be able to take with a service.
+	if labels := strings.Split(strings.TrimSuffix(host, ".cluster.local"), "."); len(labels) == 3 && labels[2] == "svc" {
 		service, err := c.client.CoreV1().Services(labels[1]).Get(ctx, labels[0], metav1.GetOptions{})
 		if err == nil && net.ParseIP(service.Spec.ClusterIP) != nil {
 			address = net.JoinHostPort(service.Spec.ClusterIP, port)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"helm.sh/helm/v4/pkg/action"
@@ -36,7 +37,7 @@ func (c *cluster) deploy(ctx context.Context) (*helmchart.Revision, error) {
 		return nil, err
 	}
 	if last != nil && last.Info.Status == common.StatusDeployed && last.Labels[helmchart.HashLabel] == c.release.Hash() {
-		return revisionOf(last), nil
+		return revisionOf(last, c.release.DeleteHooks), nil // the record may be forged
 	}
 	next, reason := c.plan(last)
 	if next == nil {
@@ -57,7 +58,8 @@ func (c *cluster) deploy(ctx context.Context) (*helmchart.Revision, error) {
 	if err != nil {
 		return nil, failed(reason, err)
 	}
-	return revisionOf(deployed.(*release.Release)), nil
+	rendered := deployed.(*release.Release)
+	return revisionOf(rendered, deleteHooksDigest(rendered)), nil
 }
 
 // plan returns the step after a revision, which may be nil, and the reason for its failures. There is
@@ -66,13 +68,26 @@ func (c *cluster) plan(last *release.Release) (step, string) {
 	if last == nil || last.Info.Status == common.StatusUninstalled {
 		return c.install, "InstallFailed"
 	}
-	switch status := last.Info.Status; {
-	case status == common.StatusDeployed, last.Info.Description == interrupted, isInterruptedUpgrade(status), c.release.FailurePolicy == "retry":
+	switch status, policy := last.Info.Status, c.failurePolicy(); {
+	case status == common.StatusDeployed, last.Info.Description == interrupted, isInterruptedUpgrade(status), policy == "retry":
 		return c.upgrade, "UpgradeFailed"
-	case c.release.FailurePolicy == "reinstall":
+	case policy == "reinstall":
 		return c.reinstall, "InstallFailed"
 	}
 	return nil, ""
+}
+
+// failurePolicy only returns reinstall for a release that has worked if the user has asked for it: that deletes its
+// volume claims, and a typo or a webhook that is down is enough to fail an upgrade.
+func (c *cluster) failurePolicy() string {
+	if c.release.FailurePolicy != "" {
+		return c.release.FailurePolicy
+	}
+	history, err := c.helm.Releases.History(c.release.Name)
+	if err == nil && len(history) == 1 && history[0].(*release.Release).Version == 1 {
+		return "reinstall" // only the first installation was tried
+	}
+	return "retry"
 }
 
 func isInterruptedUpgrade(s common.Status) bool {
@@ -90,8 +105,8 @@ func (c *cluster) last() (*release.Release, error) {
 	return last.(*release.Release), nil
 }
 
-func revisionOf(r *release.Release) *helmchart.Revision {
-	return &helmchart.Revision{Namespace: r.Namespace, Revision: r.Version, Chart: r.Chart.Name(), Version: r.Chart.Metadata.Version}
+func revisionOf(r *release.Release, deleteHooks string) *helmchart.Revision {
+	return &helmchart.Revision{Namespace: r.Namespace, Revision: r.Version, Chart: r.Chart.Name(), Version: r.Chart.Metadata.Version, DeleteHooks: deleteHooks}
 }
 
 func newInstall(helm *action.Configuration, r *helmchart.Release) *action.Install {
@@ -165,15 +180,25 @@ func (c *cluster) rehearse(ctx context.Context, archive []byte) error {
 	objects, err := c.helm.KubeClient.Build(strings.NewReader(rendered.(*release.Release).Manifest), false)
 	for _, o := range objects {
 		_, err := resource.NewHelper(o.Client, o.Mapping).DryRun(true).WithFieldValidation("Strict").Create(o.Namespace, true, o.Object)
-		// The release's own objects are in the way of addresses and ports, and may be for webhooks.
-		if (apierrors.IsInvalid(err) || apierrors.IsBadRequest(err)) && !strings.Contains(err.Error(), "already allocated") && !strings.Contains(err.Error(), "admission webhook") {
+		if isRejection(err) {
 			return err
 		}
 	}
 	return err
 }
 
+// isRejection reports whether the creation of an object would also fail after the release is removed. Until
+// then, its own objects hold names, addresses, ports and quota, and they may be what a webhook objects to.
+func isRejection(err error) bool {
+	if !apierrors.IsInvalid(err) && !apierrors.IsBadRequest(err) && !apierrors.IsForbidden(err) && !apierrors.IsInternalError(err) {
+		return false
+	}
+	return !slices.ContainsFunc([]string{"already allocated", "exceeded quota", "webhook"}, func(text string) bool { return strings.Contains(err.Error(), text) })
+}
+
 func (c *cluster) uninstall() error {
+	c.records.uninstalling = true
+	defer func() { c.records.uninstalling = false }()
 	u := action.NewUninstall(c.helm)
 	u.Timeout, u.WaitStrategy, u.DeletionPropagation = c.release.Timeout, kube.StatusWatcherStrategy, "background"
 	if _, err := u.Run(c.release.Name); err != nil && !errors.Is(err, driver.ErrReleaseNotFound) {

@@ -120,7 +120,11 @@ func (s *search) addRelease(ctx context.Context, r *helmchart.Release) error {
 		r.Source.DockerConfig = s.DockerConfig
 	}
 	archive, err := fetch(ctx, &r.Source, func(_ context.Context, name string) (io.ReadCloser, error) {
-		return os.Open(filepath.Join(s.StaticDir, filepath.Clean("/"+name)))
+		f, err := os.Open(filepath.Join(s.StaticDir, filepath.Clean("/"+name)))
+		if err != nil {
+			return nil, fmt.Errorf("%w; on another machine, name a directory that contains static with --data-dir", err)
+		}
+		return f, nil
 	}, dialer.DialContext)
 	if err != nil {
 		return err

@@ -12,10 +12,15 @@ import (
 	"helm.sh/helm/v4/pkg/kube"
 	releaseutil "helm.sh/helm/v4/pkg/release/v1/util"
 	"k8s.io/cli-runtime/pkg/resource"
+
+	"skiff/internal/helmchart"
 )
 
 // kubeClient adapts Helm's client to what the controller of k3s does.
-type kubeClient struct{ *kube.Client }
+type kubeClient struct {
+	*kube.Client
+	release *helmchart.Release
+}
 
 // Build leaves kinds that are no longer served out of stored manifests, which are those that Helm does
 // not validate. Otherwise their releases could neither be upgraded nor removed.

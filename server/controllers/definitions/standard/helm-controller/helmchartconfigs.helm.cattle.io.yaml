@@ -30,6 +30,6 @@ spec:
                     name: {type: string, description: "The name of the Secret."}
                     keys: {type: array, items: {type: string}, description: "The keys to read, in this order."}
                     ignoreUpdates: {type: boolean, description: "The Secret may be missing, and a change of it causes no upgrade."}
-              failurePolicy: {type: string, enum: [abort, reinstall, retry], default: reinstall, description: "What happens to a failed release: reinstall removes it and installs it again, retry upgrades it again, abort leaves it as it is."}
+              failurePolicy: {type: string, enum: [abort, reinstall, retry], description: "What happens to a failed release: reinstall removes it and installs it again, retry upgrades it again, abort leaves it as it is. The default is reinstall after a failed first installation, and retry after a failed upgrade."}
               serverSide: {type: string, enum: ["true", "false", auto], description: "Whether to use server-side apply. With auto, the default, new releases use it and others keep their method."}
-              forceConflicts: {type: boolean, description: "Server-side apply takes over fields that others have set."}
+              forceConflicts: {type: boolean, description: "Server-side apply takes over fields that others have set. The default is true."}

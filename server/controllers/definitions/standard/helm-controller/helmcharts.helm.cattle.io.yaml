@@ -45,9 +45,9 @@ spec:
                     name: {type: string, description: "The name of the Secret."}
                     keys: {type: array, items: {type: string}, description: "The keys to read, in this order."}
                     ignoreUpdates: {type: boolean, description: "The Secret may be missing, and a change of it causes no upgrade."}
-              failurePolicy: {type: string, enum: [abort, reinstall, retry], default: reinstall, description: "What happens to a failed release: reinstall removes it and installs it again, retry upgrades it again, abort leaves it as it is."}
+              failurePolicy: {type: string, enum: [abort, reinstall, retry], description: "What happens to a failed release: reinstall removes it and installs it again, retry upgrades it again, abort leaves it as it is. The default is reinstall after a failed first installation, and retry after a failed upgrade."}
               serverSide: {type: string, enum: ["true", "false", auto], description: "Whether to use server-side apply. With auto, the default, new releases use it and others keep their method."}
-              forceConflicts: {type: boolean, description: "Server-side apply takes over fields that others have set."}
+              forceConflicts: {type: boolean, description: "Server-side apply takes over fields that others have set. The default is true."}
               set: {type: object, additionalProperties: {x-kubernetes-int-or-string: true}, description: "Single values by their paths. They override all others."}
               takeOwnership: {type: boolean, description: "Adopt existing objects that do not belong to the release."}
               timeout: {type: string, description: "How long to wait for each hook, and for the deletion of objects. The default is 5m."}
@@ -78,6 +78,7 @@ spec:
                   revision: {type: integer}
                   chart: {type: string}
                   version: {type: string}
+                  deleteHooks: {type: string, description: "A hash of the hooks that may run when the release is uninstalled."}
               conditions:
                 type: array
                 description: Deployed is true if the release is as specified. Failed is true, and says why, if the last attempt has failed.

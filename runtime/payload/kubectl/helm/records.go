@@ -1,0 +1,72 @@
+package helm
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"helm.sh/helm/v4/pkg/kube"
+	releaser "helm.sh/helm/v4/pkg/release"
+	release "helm.sh/helm/v4/pkg/release/v1"
+	"helm.sh/helm/v4/pkg/storage/driver"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/cli-runtime/pkg/resource"
+)
+
+// Helm keeps its records in the release's namespace, whose tenant can forge them, and this process acts on them
+// as the cluster's administrator. So a record is not believed about whose it is, which objects it may delete, and
+// what runs when it is uninstalled.
+
+// records is Helm's storage for one release. Helm reads through Query, except to find a revision that it knows.
+type records struct {
+	driver.Driver
+	c *cluster
+	// uninstalling is set while the hooks of records can run.
+	uninstalling bool
+}
+
+// Query implements driver.Queryor.
+func (r *records) Query(labels map[string]string) ([]releaser.Releaser, error) {
+	all, err := r.Driver.Query(labels)
+	for _, one := range all {
+		record, want := one.(*release.Release), r.c.release
+		record.Name, record.Namespace = want.Name, want.Namespace
+		if digest := deleteHooksDigest(record); r.uninstalling && digest != "" && digest != want.DeleteHooks {
+			record.Hooks = nil
+			r.c.warnings.HandleWarningHeader(0, "", "hooks for the deletion are left out in revisions where they differ from those that Skiff has deployed last")
+		}
+	}
+	return all, err
+}
+
+// deleteHooksDigest identifies the hooks that run when a release is uninstalled. It is "" if there are none.
+func deleteHooksDigest(r *release.Release) string {
+	var hooks []release.Hook
+	for _, h := range r.Hooks {
+		if slices.Contains(h.Events, release.HookPreDelete) || slices.Contains(h.Events, release.HookPostDelete) {
+			hooks = append(hooks, *h)
+			hooks[len(hooks)-1].LastRun = release.HookExecution{}
+		}
+	}
+	if hooks == nil {
+		return ""
+	}
+	text, _ := json.Marshal(hooks) // plain data
+	return fmt.Sprintf("%x", sha256.Sum256(text))
+}
+
+// Update only deletes objects that name the release as their owner. Helm itself checks that when it uninstalls.
+func (c kubeClient) Update(originals, targets kube.ResourceList, options ...kube.ClientUpdateOption) (*kube.Result, error) {
+	originals = originals.Filter(func(o *resource.Info) bool { return targets.Contains(o) || c.owns(o) })
+	return c.Client.Update(originals, targets, options...)
+}
+
+func (c kubeClient) owns(o *resource.Info) bool {
+	live, err := resource.NewHelper(o.Client, o.Mapping).Get(o.Namespace, o.Name)
+	if err != nil {
+		return false // Helm skips these, too
+	}
+	annotations, _ := meta.NewAccessor().Annotations(live) // without them, it has no owner
+	return annotations["meta.helm.sh/release-name"] == c.release.Name && annotations["meta.helm.sh/release-namespace"] == c.release.Namespace
+}
