@@ -42,6 +42,7 @@ var collected = []struct{ path, fields string }{
 	{"/apis/apiregistration.k8s.io/v1/apiservices", "spec.service"},
 	{"/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations", webhookFields},
 	{"/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations", webhookFields},
+	{"/apis/helm.cattle.io/v1/helmcharts", below("spec", "version targetNamespace failurePolicy")},
 	{"/apis/upgrade.skiff.io/v1/upgrades", below("spec", "version window agentSelector timeoutSeconds minReadySeconds")},
 }
 

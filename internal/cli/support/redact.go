@@ -1,12 +1,10 @@
 package support
 
 import (
-	"cmp"
 	"encoding/base64"
 	"net/url"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -20,25 +18,35 @@ const minSecret = 8
 
 // redactor removes secrets from texts.
 type redactor struct {
-	secrets []string
-	// known replaces the secrets, and patterns match what looks like one. Both are made at their first use.
-	known    *strings.Replacer
+	// secrets are indexed by their first minSecret bytes.
+	secrets map[string][]string
+	// patterns match what looks like one. They are compiled at their first use.
 	patterns []*regexp.Regexp
 }
 
 // add adds secrets, in the forms in which logs and messages quote them. Each line of a secret counts as one.
 func (r *redactor) add(secrets ...string) {
-	r.known = nil
 	for _, secret := range secrets {
 		if len(secret) >= minSecret {
-			r.secrets = append(r.secrets, base64.StdEncoding.EncodeToString([]byte(secret)))
+			r.index(base64.StdEncoding.EncodeToString([]byte(secret)))
 		}
 		for line := range strings.Lines(secret) {
 			// The first and last lines of keys are what the patterns find others by.
 			if line = strings.TrimSpace(line); len(line) >= minSecret && !strings.HasPrefix(line, "-----") {
 				quoted := strconv.Quote(line)
-				r.secrets = append(r.secrets, line, quoted[1:len(quoted)-1], url.QueryEscape(line))
+				r.index(line, quoted[1:len(quoted)-1], url.QueryEscape(line))
 			}
+		}
+	}
+}
+
+func (r *redactor) index(forms ...string) {
+	if r.secrets == nil {
+		r.secrets = map[string][]string{}
+	}
+	for i, form := range forms {
+		if i == 0 || form != forms[0] {
+			r.secrets[form[:minSecret]] = append(r.secrets[form[:minSecret]], form)
 		}
 	}
 }
@@ -67,22 +75,40 @@ var secretPatterns = []string{
 	`(?i)((?:password|passwd|passphrase|token|secret|(?:secret|access|api)[_-]?key|signature|credentials?)=)(?:\\?"[^"\n]*"|[^\s"\\&,]+)`,
 }
 
+// redact finds all secrets in the original text before it replaces any. Otherwise, a tenant's Secret with the value
+// "password", or with the beginning of another secret, would keep the rest from being found.
 func (r *redactor) redact(text string) string {
-	if r.known == nil {
-		// A secret may begin with another one.
-		slices.SortFunc(r.secrets, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
-		var pairs []string
-		for _, secret := range slices.Compact(slices.Clone(r.secrets)) {
-			pairs = append(pairs, secret, Redacted)
+	hidden := make([]bool, len(text))
+	hide := func(from, to int) {
+		for i := from; i < to; i++ {
+			hidden[i] = true
 		}
-		r.known = strings.NewReplacer(pairs...)
+	}
+	for i := 0; i+minSecret <= len(text); i++ {
+		for _, secret := range r.secrets[text[i:i+minSecret]] {
+			if strings.HasPrefix(text[i:], secret) {
+				hide(i, i+len(secret))
+			}
+		}
 	}
 	for _, p := range secretPatterns[len(r.patterns):] {
 		r.patterns = append(r.patterns, regexp.MustCompile(p))
 	}
-	text = r.known.Replace(text)
 	for _, p := range r.patterns {
-		text = p.ReplaceAllString(text, "${1}"+Redacted+"${2}")
+		for _, m := range p.FindAllStringSubmatchIndex(text, -1) {
+			if len(m) > 4 {
+				m[1] = m[4]
+			}
+			hide(m[3], m[1])
+		}
 	}
-	return text
+	var out strings.Builder
+	for i := range len(text) {
+		if !hidden[i] {
+			out.WriteByte(text[i])
+		} else if i == 0 || !hidden[i-1] {
+			out.WriteString(Redacted)
+		}
+	}
+	return out.String()
 }

@@ -29,6 +29,15 @@ func TestRedact(t *testing.T) {
 	}
 }
 
+func TestRedactOverlaps(t *testing.T) {
+	r := &redactor{}
+	r.add("password", "eyJhbGci", "known VI", "VICTIM-SECRET")
+	const text = "password=hunter2 eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJtZSJ9.c2ln known VICTIM-SECRET."
+	if got, want := r.redact(text), "[redacted]=[redacted] [redacted] [redacted]."; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestTail(t *testing.T) {
 	var end tail
 	for range 3 * maxFile / 1000 {
