@@ -36,6 +36,9 @@ type DirImporter struct {
 	Record   string
 	Importer Importer
 	Logger   *slog.Logger
+
+	// synced is set after the first Sync. That tries failed archives again, because the cause may have been a full disk.
+	synced bool
 }
 
 // Run imports the new archives in the directory, and then each one that appears, once it is
@@ -99,7 +102,7 @@ func (d *DirImporter) Sync(ctx context.Context) error {
 			continue
 		}
 		now := fingerprint(info)
-		if old, ok := rec[e.Name()]; ok && old.same(now) && (old.Broken || d.Importer.HasImages(ctx, old.Names)) {
+		if old, ok := rec[e.Name()]; ok && old.same(now) && d.isDone(ctx, old) {
 			seen[e.Name()] = old
 			continue
 		}
@@ -119,7 +122,16 @@ func (d *DirImporter) Sync(ctx context.Context) error {
 		}
 		seen[e.Name()] = now
 	}
+	d.synced = true
 	return errors.Join(append(errs, seen.save(d.Record, rec))...)
+}
+
+// isDone reports whether an unchanged archive need not be read again.
+func (d *DirImporter) isDone(ctx context.Context, old imported) bool {
+	if old.Broken {
+		return d.synced
+	}
+	return d.Importer.HasImages(ctx, old.Names)
 }
 
 // log logs each archive's error separately.

@@ -96,6 +96,8 @@ func TestSyncImportsOnlyWhatChanged(t *testing.T) {
 	}
 	sync(true, "a.tar", "b.tar.zst", "broken.tar.gz")
 	sync(false) // unchanged files are not read
+	w = &DirImporter{Dir: w.Dir, Record: w.Record, Importer: w.Importer, Logger: w.Logger}
+	sync(true, "broken.tar.gz") // but what has failed is tried again after a restart
 	put(t, w, "a.tar", "image a2")
 	put(t, w, "broken.tar.gz", "image mended")
 	sync(false, "a.tar", "broken.tar.gz")
