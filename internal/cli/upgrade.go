@@ -119,6 +119,9 @@ func upgradeTarget(c *cli.Context, spec *upgrade.Spec) (map[release.Archive]stri
 	}
 	files := map[release.Archive]string{}
 	for _, path := range c.Args().Slice() {
+		if info, err := os.Stat(path); err == nil && info.IsDir() {
+			return nil, usagef("upgrade: %s is a directory; name the archives in it, skiff-ARCH.tar.gz", path)
+		}
 		f, err := os.Open(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, usagef("upgrade: %s is neither a file nor a version like v0.3.0", path)

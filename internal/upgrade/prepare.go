@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"skiff/internal/atomicfile"
 	"skiff/internal/release"
 	"skiff/internal/version"
@@ -76,7 +78,17 @@ func (m *Member) unpack(want release.Archive, archive *io.LimitedReader) (fault,
 	if owner, ok := m.running.Sys().(*syscall.Stat_t); ok {
 		_ = f.Chown(int(owner.Uid), int(owner.Gid)) // not every file system has owners
 	}
+	copyLabel(m.program, f)
 	return nil, errors.Join(f.Chmod(m.running.Mode().Perm()), f.Sync(), f.Close(), atomicfile.SyncDir(dir))
+}
+
+// copyLabel gives the candidate the SELinux label of the program, which decides in which domain the service runs.
+func copyLabel(program string, candidate *os.File) {
+	const attribute = "security.selinux"
+	label := make([]byte, 1024)
+	if n, err := unix.Getxattr(program, attribute, label); err == nil {
+		_ = unix.Fsetxattr(int(candidate.Fd()), attribute, label[:n], 0) // then it has the label of its directory
+	}
 }
 
 // versionTimeout limits `skiff version`, which only has to load the executable.

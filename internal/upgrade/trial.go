@@ -154,7 +154,7 @@ func (m *Member) exitReason(ended *os.ProcessState) error {
 	s, _ := runstate.Read(m.cfg.RunDir) // without it, there is the exit code
 	switch {
 	case s == nil || s.PID != ended.Pid():
-		return fmt.Errorf("the new version has ended before it was Ready: %s", ended)
+		return fmt.Errorf("the new version has ended before it was Ready: %s; the log on the box says more", ended)
 	case s.Phase == runstate.Stopped: // by `skiff uninstall`, for example
 		return errStopped
 	}

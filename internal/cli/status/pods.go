@@ -85,7 +85,7 @@ func (s *podProblems) list() (list []Problem) {
 		}
 		do := fmt.Sprintf("skiff kubectl describe pod -n %s %s", g.first.Namespace, g.first.Name)
 		if strings.HasPrefix(g.why, noImage) {
-			do += fmt.Sprintf("; if no registry has it, run on %s: skiff images import FILE", g.first.Spec.NodeName)
+			do += fmt.Sprintf("; if no registry has it, run on node %s: skiff images import FILE", g.first.Spec.NodeName)
 			if pullsAlways(g.first) {
 				do += ", and set imagePullPolicy to IfNotPresent"
 			}
