@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"skiff/internal/cli/status"
 	"skiff/internal/datadir"
 	"skiff/internal/release"
+	"skiff/internal/runstate"
 	member "skiff/internal/upgrade"
 	"skiff/server/controllers/upgrade"
 )
@@ -54,26 +56,69 @@ func runUpgrade(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg, err := adminConfig(c)
+	if !c.Args().Present() {
+		return showRunningUpgrade(c)
+	}
+	client, err := upgradeClient(c)
 	if err != nil {
 		return err
+	}
+	if err := beginUpgrade(c, client, spec, files); err != nil || c.Bool("no-wait") {
+		return err
+	}
+	return followUpgrade(c.Context, c.App.Writer, client.Get)
+}
+
+func upgradeClient(c *cli.Context) (client upgrade.Client, err error) {
+	cfg, err := adminConfig(c)
+	if err != nil {
+		return client, err
 	}
 	cfg.Timeout, cfg.WarningHandler = 15*time.Second, rest.NoWarnings{} // those of servers that restart
 	api, err := dynamic.NewForConfig(cfg)
 	if err != nil {
-		return err
+		return client, err
 	}
-	client := upgrade.NewClient(api)
-	if c.Args().Present() {
-		if err := beginUpgrade(c, client, spec, files); err != nil || c.Bool("no-wait") {
+	return upgrade.NewClient(api), nil
+}
+
+// restartPatience is how long the command waits for the server on this box if an upgrade may be restarting it.
+const restartPatience = 30 * time.Second
+
+// showRunningUpgrade follows the Upgrade that exists already.
+func showRunningUpgrade(c *cli.Context) error {
+	deadline := time.Now()
+	if mayBeRestarting(c) {
+		deadline = deadline.Add(restartPatience)
+	}
+	for ; ; time.Sleep(followInterval) {
+		client, err := upgradeClient(c)
+		if err == nil {
+			if _, err = client.Get(c.Context); err == nil {
+				return followUpgrade(c.Context, c.App.Writer, client.Get)
+			}
+			if apierrors.IsNotFound(err) && (isAbout(err, upgrade.Name) || time.Now().After(deadline)) {
+				return usagef("there is no upgrade to show; start one with `skiff upgrade FILE` or `skiff upgrade VERSION`")
+			}
+			err = apiError("upgrade", err)
+		}
+		if time.Now().After(deadline) || c.Context.Err() != nil {
 			return err
 		}
-	} else if _, err := client.Get(c.Context); apierrors.IsNotFound(err) {
-		return usagef("there is no upgrade to show; start one with `skiff upgrade FILE` or `skiff upgrade VERSION`")
-	} else if err != nil {
-		return apiError("upgrade", err)
 	}
-	return followUpgrade(c.Context, c.App.Writer, client.Get)
+}
+
+// mayBeRestarting reports whether this box is in an upgrade, or in the start that ends it.
+func mayBeRestarting(c *cli.Context) bool {
+	data, err := dataDir(c)
+	if err != nil {
+		return false
+	}
+	if _, err := os.Stat(filepath.Join(data, member.RecordFile)); err == nil {
+		return true
+	}
+	box, err := status.ReadInstance(data)
+	return err == nil && box.State != nil && (box.Running && box.State.Phase != runstate.Ready || !box.Running && time.Since(box.State.Since) < time.Second)
 }
 
 // upgradeSpec returns what the flags say.
