@@ -89,6 +89,8 @@ func manifests(t *testing.T) (all []manifest) {
 var (
 	block   = regexp.MustCompile("(?ms)^ *```yaml\n(.*?)^ *```")
 	hasKind = regexp.MustCompile(`(?m)^kind:`)
+	// Upstream has no definitions for these. test/docs creates them in Skiff.
+	isChart = regexp.MustCompile(`(?m)^apiVersion: helm\.cattle\.io/`)
 )
 
 // documents returns the manifests in a file, for Markdown those in its YAML blocks.
@@ -105,7 +107,7 @@ func documents(t *testing.T, file string) (docs []string) {
 		}
 	}
 	for _, doc := range strings.Split(text, "\n---\n") {
-		if hasKind.MatchString(doc) {
+		if hasKind.MatchString(doc) && !isChart.MatchString(doc) {
 			docs = append(docs, doc)
 		}
 	}
