@@ -23,7 +23,7 @@ type Limiter struct {
 
 	mu    sync.Mutex
 	count int
-	// clients are identified by their network; see networkOf.
+	// clients are identified by their network; see NetworkOf.
 	clients map[netip.Prefix]*client
 	// bySize are the clients by their number of connections, and most is the largest number.
 	bySize map[int]map[*client]struct{}
@@ -43,9 +43,9 @@ func AddrOf(c net.Conn) netip.Addr {
 	return at.Addr().Unmap().WithZone("")
 }
 
-// networkOf returns the addresses that count as one client. A single host can use all IPv6
+// NetworkOf returns the addresses that count as one client. A single host can use all IPv6
 // addresses of its /64.
-func networkOf(a netip.Addr) netip.Prefix {
+func NetworkOf(a netip.Addr) netip.Prefix {
 	bits := a.BitLen()
 	if a.Is6() {
 		bits = 64
@@ -56,7 +56,7 @@ func networkOf(a netip.Addr) netip.Prefix {
 
 // Add registers a connection, and closes one if there are too many.
 func (l *Limiter) Add(from netip.Addr, c io.Closer) {
-	if excess := l.add(networkOf(from), c); excess != nil {
+	if excess := l.add(NetworkOf(from), c); excess != nil {
 		_ = excess.Close() // the client is gone
 	}
 }
@@ -90,7 +90,7 @@ func (l *Limiter) add(from netip.Prefix, conn io.Closer) (excess io.Closer) {
 func (l *Limiter) Remove(from netip.Addr, conn io.Closer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	network := networkOf(from)
+	network := NetworkOf(from)
 	c := l.clients[network]
 	if c == nil || c.elements[conn] == nil {
 		return

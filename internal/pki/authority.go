@@ -96,7 +96,7 @@ func newAuthorityState(data []byte, key *ecdsa.PrivateKey) (*authorityState, err
 	for _, c := range certs {
 		if selfSigned(c) {
 			s.pool.AddCert(c)
-			s.trusted = append(s.trusted, encodeCertificate(c.Raw)...)
+			s.trusted = append(s.trusted, EncodeCertificates(c.Raw)...)
 		} else {
 			s.chain = append(s.chain, c.Raw)
 		}
@@ -181,7 +181,7 @@ func certifyAuthority(name string, pub *ecdsa.PublicKey, parent *x509.Certificat
 	if err != nil {
 		return nil, err
 	}
-	return encodeCertificate(der), nil
+	return EncodeCertificates(der), nil
 }
 
 // ReadHash returns the hash of the server CA in dir, "" if there is none.

@@ -155,7 +155,7 @@ func (c *Certificate) renew(why string) error {
 }
 
 func (c *Certificate) issue() error {
-	key, err := newKey()
+	key, err := NewKey()
 	if err != nil {
 		return fmt.Errorf("issue certificate %s: %w", c.id.Name, err)
 	}

@@ -21,7 +21,8 @@ const (
 	pemPublicKey   = "PUBLIC KEY"
 )
 
-func newKey() (*ecdsa.PrivateKey, error) {
+// NewKey generates a key of the type that all of Skiff's certificates have.
+func NewKey() (*ecdsa.PrivateKey, error) {
 	return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 }
 
@@ -33,8 +34,12 @@ func encodeKey(k *ecdsa.PrivateKey) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: pemECKey, Bytes: der}), nil
 }
 
-func encodeCertificate(der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: der})
+// EncodeCertificates converts certificates from DER to PEM.
+func EncodeCertificates(certificates ...[]byte) (text []byte) {
+	for _, der := range certificates {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: der})...)
+	}
+	return text
 }
 
 // decodePEM returns the first ECDSA key (nil if there is none) and all
@@ -99,7 +104,7 @@ func OpenKey(path string) (*ecdsa.PrivateKey, error) {
 }
 
 func createKey(path string) (*ecdsa.PrivateKey, error) {
-	key, err := newKey()
+	key, err := NewKey()
 	if err != nil {
 		return nil, fmt.Errorf("create key %s: %w", path, err)
 	}
@@ -119,8 +124,5 @@ func encodePair(c *tls.Certificate) (chain, key []byte, err error) {
 	if key, err = encodeKey(ec); err != nil {
 		return nil, nil, err
 	}
-	for _, der := range c.Certificate {
-		chain = append(chain, encodeCertificate(der)...)
-	}
-	return chain, key, nil
+	return EncodeCertificates(c.Certificate...), key, nil
 }

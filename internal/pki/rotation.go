@@ -42,7 +42,7 @@ func (p *PKI) NewRotation() (*Rotation, error) {
 }
 
 func (r *Rotation) addAuthority(name string, old *authorityState) error {
-	key, err := newKey()
+	key, err := NewKey()
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (r *Rotation) addAuthority(name string, old *authorityState) error {
 }
 
 func (r *Rotation) addAccountKeys(old *AccountKeys) error {
-	key, err := newKey()
+	key, err := NewKey()
 	if err != nil {
 		return err
 	}
@@ -92,11 +92,11 @@ func Retire(files map[string][]byte, until time.Time) (map[string][]byte, error)
 		if err != nil || len(certs) == 0 {
 			return nil, fmt.Errorf("read the CA %s: %w", name, err)
 		}
-		kept := encodeCertificate(certs[0].Raw)
+		kept := EncodeCertificates(certs[0].Raw)
 		crossSigned := 0
 		for _, c := range certs[1:] {
 			if !selfSigned(c) && crossSigned < maxChain {
-				kept = append(kept, encodeCertificate(c.Raw)...)
+				kept = append(kept, EncodeCertificates(c.Raw)...)
 				crossSigned++
 			}
 		}

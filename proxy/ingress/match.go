@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"skiff/internal/ingressconfig"
+	"skiff/internal/order"
 )
 
 // route is a compiled route.
@@ -56,19 +57,10 @@ func compileRoute(from *ingressconfig.Route, turn chan struct{}) (r *route, err 
 
 // byPrecedence implements the order in the documentation of HTTPRouteRule.Matches, which includes that of Ingress paths.
 func byPrecedence(a, b *match) int {
-	first := func(x, y bool) int {
-		switch {
-		case x == y:
-			return 0
-		case x:
-			return -1
-		}
-		return 1
-	}
 	return cmp.Or(
-		first(a.Path.Type == ingressconfig.Exact, b.Path.Type == ingressconfig.Exact),
+		order.TrueFirst(a.Path.Type == ingressconfig.Exact, b.Path.Type == ingressconfig.Exact),
 		cmp.Compare(b.Rank, a.Rank),
-		first(a.Method != "", b.Method != ""),
+		order.TrueFirst(a.Method != "", b.Method != ""),
 		cmp.Compare(len(b.headers), len(a.headers)),
 		cmp.Compare(len(b.query), len(a.query)),
 		cmp.Compare(a.route.Created, b.route.Created),

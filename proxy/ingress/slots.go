@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/connlimit"
 )
 
 // capacity returns the number of connections, and that of requests, that the box has memory for. Each takes up to about 64 KiB.
@@ -22,24 +24,24 @@ func capacity() int {
 type slots struct {
 	mu         sync.Mutex
 	free       int
-	clients    map[netip.Addr]int
+	clients    map[netip.Prefix]int
 	namespaces map[string]int
 }
 
 func newSlots(n int) *slots {
-	return &slots{free: n, clients: map[netip.Addr]int{}, namespaces: map[string]int{}}
+	return &slots{free: n, clients: map[netip.Prefix]int{}, namespaces: map[string]int{}}
 }
 
 // take reserves a slot, and reports whether the request may have one.
 func (s *slots) take(client netip.Addr, namespace string) bool {
-	client = networkOf(client)
+	network := connlimit.NetworkOf(client)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.namespaces[namespace] >= s.free || 4*s.clients[client] >= s.free {
+	if s.namespaces[namespace] >= s.free || 4*s.clients[network] >= s.free {
 		return false
 	}
 	s.free--
-	s.clients[client]++
+	s.clients[network]++
 	s.namespaces[namespace]++
 	return true
 }
@@ -48,7 +50,7 @@ func (s *slots) release(client netip.Addr, namespace string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.free++
-	decrement(s.clients, networkOf(client))
+	decrement(s.clients, connlimit.NetworkOf(client))
 	decrement(s.namespaces, namespace)
 }
 
@@ -56,12 +58,4 @@ func decrement[K comparable](counts map[K]int, key K) {
 	if counts[key]--; counts[key] == 0 {
 		delete(counts, key)
 	}
-}
-
-// networkOf returns the same address for all of a /64, which a single host can use.
-func networkOf(a netip.Addr) netip.Addr {
-	if a.Is6() {
-		return netip.PrefixFrom(a, 64).Masked().Addr()
-	}
-	return a
 }

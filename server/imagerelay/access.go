@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/imageshare"
+	"skiff/internal/nodeutil"
 )
 
 // maxSecrets limits how many of a pod's imagePullSecrets are read.
@@ -23,19 +24,13 @@ func (r *Relay) admit(ctx context.Context, from *client, req imageshare.Request)
 	}
 	pod, err := r.cfg.Client.Pods(req.Namespace).Get(ctx, req.Pod, metav1.GetOptions{})
 	// The answer does not say why, because the node may not know about the pods of others.
-	if err != nil || pod.Spec.NodeName != req.Node || isMirror(pod) || !pulls(&pod.Spec, req.Image) {
+	if err != nil || pod.Spec.NodeName != req.Node || nodeutil.IsMirrorPod(pod) || !pulls(&pod.Spec, req.Image) {
 		return nil, imageshare.Errorf(http.StatusForbidden, "node %q has no pod %s/%s that pulls this image", req.Node, req.Namespace, req.Pod)
 	}
 	req.Namespace, req.Pod = "", ""
 	c := &call{Relay: r, client: from, pod: pod, req: req}
 	c.secrets = sync.OnceValue(func() []imageshare.Secret { return c.readSecrets(ctx) })
 	return c, nil
-}
-
-// isMirror reports whether the node has created the pod itself, with any image that it likes.
-func isMirror(pod *corev1.Pod) bool {
-	_, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]
-	return mirror
 }
 
 // pulls reports whether a pod may pull the image with this full name.

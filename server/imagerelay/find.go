@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/internal/imageshare"
+	"skiff/internal/order"
 )
 
 // maxManifest is the size of the largest index or manifest that containerd accepts from a registry, in bytes.
@@ -71,7 +72,7 @@ func (c *call) choose(ctx context.Context, usable []offer) imageshare.Answer {
 		if !a.trusted && !b.trusted {
 			return 0 // their order is random, so that a node that lies does not always win
 		}
-		return cmp.Or(trueFirst(a.trusted, b.trusted), trueFirst(a.Access.Imported, b.Access.Imported), b.Updated.Compare(a.Updated), cmp.Compare(a.node, b.node))
+		return cmp.Or(order.TrueFirst(a.trusted, b.trusted), order.TrueFirst(a.Access.Imported, b.Access.Imported), b.Updated.Compare(a.Updated), cmp.Compare(a.node, b.node))
 	})
 	answer := imageshare.Answer{Root: best.Root}
 	answer.Secret, _ = c.grant(best.Access)

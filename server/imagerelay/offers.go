@@ -12,6 +12,7 @@ import (
 
 	"skiff/internal/imageshare"
 	"skiff/internal/nodeutil"
+	"skiff/internal/order"
 )
 
 const (
@@ -92,20 +93,9 @@ func (c *call) offers(ctx context.Context, nodes []*corev1.Node, req imageshare.
 	}
 	// Content from this server's own node crosses the network only once.
 	slices.SortStableFunc(list, func(a, b offer) int {
-		return cmp.Or(trueFirst(a.node == c.cfg.LocalNode, b.node == c.cfg.LocalNode), trueFirst(a.trusted, b.trusted))
+		return cmp.Or(order.TrueFirst(a.node == c.cfg.LocalNode, b.node == c.cfg.LocalNode), order.TrueFirst(a.trusted, b.trusted))
 	})
 	return list
-}
-
-// trueFirst compares two elements of which those with true are sorted first.
-func trueFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
 }
 
 // offer asks one node for an image.

@@ -20,6 +20,7 @@ import (
 	"skiff/agent/kubelet/objects"
 	"skiff/agent/kubelet/probe"
 	"skiff/agent/kubelet/volume"
+	"skiff/internal/nodeutil"
 	"skiff/internal/wallclock"
 	"skiff/runtime/cri"
 )
@@ -187,7 +188,7 @@ func (m *Manager) spawn(fn func()) bool {
 
 // Update handles a new or changed pod of this node. The pod is shared and is not modified.
 func (m *Manager) Update(pod *corev1.Pod) {
-	if isMirror(pod) {
+	if nodeutil.IsMirrorPod(pod) {
 		m.updateMirror(pod)
 		return
 	}
@@ -198,7 +199,7 @@ func (m *Manager) Update(pod *corev1.Pod) {
 
 // Remove handles a pod that was deleted from the API.
 func (m *Manager) Remove(pod *corev1.Pod) {
-	if isMirror(pod) {
+	if nodeutil.IsMirrorPod(pod) {
 		m.removeMirror(pod)
 		return
 	}

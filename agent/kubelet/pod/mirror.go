@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/nodeutil"
 )
 
 // Annotations of pods that do not come from the API.
@@ -21,12 +22,6 @@ const (
 
 // isStatic reports whether the pod comes from a file on the node.
 func isStatic(pod *corev1.Pod) bool { return container.IsStatic(pod) }
-
-// isMirror reports whether the pod is a mirror pod, which represents a static pod in the API.
-func isMirror(pod *corev1.Pod) bool {
-	_, ok := pod.Annotations[AnnotationMirror]
-	return ok
-}
 
 // workerOfMirror returns the worker of the static pod that a mirror pod represents, nil if there is
 // none.
@@ -115,7 +110,7 @@ func (m *Manager) makeMirror(ctx context.Context, pod, old *corev1.Pod) (*corev1
 		if getErr == nil && have.Annotations[AnnotationMirror] == mirror.Annotations[AnnotationMirror] {
 			return have, nil
 		}
-		if getErr == nil && isMirror(have) {
+		if getErr == nil && nodeutil.IsMirrorPod(have) {
 			m.deleteMirror(ctx, have)
 			return m.cfg.Client.CoreV1().Pods(mirror.Namespace).Create(ctx, mirror, metav1.CreateOptions{})
 		}

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
+	"skiff/internal/nodeutil"
 	"skiff/server/admission"
 	"skiff/server/admission/podrefs"
 )
@@ -48,7 +49,7 @@ func (p *Plugin) Admit(ctx context.Context, a *admission.Attributes) error {
 		return nil
 	}
 	// Do not modify mirror pods, because the agent compares them with what it sent.
-	if isMirror(pod) {
+	if nodeutil.IsMirrorPod(pod) {
 		return p.Validate(ctx, a)
 	}
 	if pod.Spec.ServiceAccountName == "" {
@@ -79,7 +80,7 @@ func (p *Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
 	if !ephemeral && (a.Operation != admission.Create || !a.Is("", "pods", "")) {
 		return nil
 	}
-	if !ephemeral && isMirror(pod) {
+	if !ephemeral && nodeutil.IsMirrorPod(pod) {
 		return validateMirror(a, pod)
 	}
 	if pod.Spec.ServiceAccountName == "" {
@@ -96,11 +97,6 @@ func (p *Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
 		return a.Forbidden(err)
 	}
 	return nil
-}
-
-func isMirror(pod *corev1.Pod) bool {
-	_, ok := pod.Annotations[corev1.MirrorPodAnnotationKey]
-	return ok
 }
 
 func validateMirror(a *admission.Attributes, pod *corev1.Pod) error {

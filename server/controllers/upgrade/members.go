@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"skiff/internal/nodeutil"
+	"skiff/internal/order"
 	"skiff/internal/release"
 	"skiff/internal/upgrade"
 )
@@ -81,7 +82,7 @@ func (s *step) findMembers(ctx context.Context, agents labels.Selector) error {
 		}
 	}
 	slices.SortFunc(s.members, func(a, b *member) int {
-		return cmp.Or(trueFirst(a.Server, b.Server), trueFirst(b.Self, a.Self), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(order.TrueFirst(a.Server, b.Server), order.TrueFirst(b.Self, a.Self), cmp.Compare(a.Name, b.Name))
 	})
 	var group errgroup.Group
 	group.SetLimit(parallelQuestions)
@@ -95,16 +96,6 @@ func (s *step) findMembers(ctx context.Context, agents labels.Selector) error {
 		m.phase, m.why = s.judge(m)
 	}
 	return err
-}
-
-func trueFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
 }
 
 // recall uses an agent's last answer if that will do. While a member restarts, no other may cause a delay.

@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"skiff/internal/ingressconfig"
+	"skiff/internal/pki"
 	"skiff/internal/version"
 	"skiff/server/reconcile"
 )
@@ -113,7 +114,7 @@ func (i *Issuer) order(ctx context.Context, host string) (map[string][]byte, err
 	if err != nil {
 		return nil, fmt.Errorf("register the account: %w", err)
 	}
-	key, err := newKey()
+	key, err := pki.NewKey()
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +164,7 @@ func (i *Issuer) forgetAccount() {
 
 func (i *Issuer) accountKey(ctx context.Context) (crypto.Signer, error) {
 	secret, err := i.getOrCreate(ctx, accountSecret, corev1.SecretTypeOpaque, func() (map[string][]byte, error) {
-		key, err := newKey()
+		key, err := pki.NewKey()
 		if err != nil {
 			return nil, err
 		}

@@ -3,8 +3,6 @@ package certificates
 import (
 	"context"
 	"crypto"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -19,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/ingressconfig"
+	"skiff/internal/pki"
 	"skiff/server/reconcile"
 )
 
@@ -143,7 +142,7 @@ func newAuthority() (map[string][]byte, error) {
 
 // sign returns the data of a TLS Secret with a new key. Without a CA, the certificate is self-signed.
 func sign(template *x509.Certificate, ca *tls.Certificate) (map[string][]byte, error) {
-	key, err := newKey()
+	key, err := pki.NewKey()
 	if err != nil {
 		return nil, err
 	}
@@ -154,16 +153,7 @@ func sign(template *x509.Certificate, ca *tls.Certificate) (map[string][]byte, e
 	if err != nil {
 		return nil, err
 	}
-	return encodePair(encodeChain(append([][]byte{der}, ca.Certificate...)), key)
-}
-
-func newKey() (*ecdsa.PrivateKey, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
-
-func encodeChain(certificates [][]byte) (chain []byte) {
-	for _, der := range certificates {
-		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
-	}
-	return chain
+	return encodePair(pki.EncodeCertificates(append([][]byte{der}, ca.Certificate...)...), key)
 }
 
 func encodeKey(key crypto.PrivateKey) ([]byte, error) {

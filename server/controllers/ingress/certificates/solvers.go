@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/ingressconfig"
+	"skiff/internal/pki"
 	"skiff/server/reconcile"
 )
 
@@ -37,7 +38,7 @@ func (s proxySolver) Present(ctx context.Context, c acme.Challenge) error {
 		if err != nil {
 			return err
 		}
-		challenge.Certificate = encodeChain(cert.Certificate)
+		challenge.Certificate = pki.EncodeCertificates(cert.Certificate...)
 		if challenge.Key, err = encodeKey(cert.PrivateKey); err != nil {
 			return err
 		}
