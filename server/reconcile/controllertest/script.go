@@ -128,16 +128,15 @@ func (s *session) apply(text string) error {
 		}
 		j, _ = json.Marshal(o)
 		err = s.call("create", res.gvr.Resource, name, "", string(j))
+		// A new object has its status already, and a controller may have acted on it by now.
 		if apierrors.IsAlreadyExists(err) {
 			err = s.call("update", res.gvr.Resource, name, "", string(j))
+			if err == nil && o.Object["status"] != nil && res.status {
+				err = s.call("patch", res.gvr.Resource+"/status", name, "", string(j))
+			}
 		}
 		if err != nil {
 			return err
-		}
-		if o.Object["status"] != nil && res.status {
-			if err := s.call("patch", res.gvr.Resource+"/status", name, "", string(j)); err != nil {
-				return err
-			}
 		}
 	}
 	return nil
