@@ -79,7 +79,10 @@ func manifests(t *testing.T) (all []manifest) {
 		}
 		for _, file := range files {
 			for _, doc := range documents(t, file) {
-				all = append(all, parse(t, known, file, doc))
+				// Upstream has no definitions for custom resources. test/docs creates them in Skiff.
+				if filepath.Ext(file) != ".md" || isBuiltIn(doc) {
+					all = append(all, parse(t, known, file, doc))
+				}
 			}
 		}
 	}
@@ -89,8 +92,6 @@ func manifests(t *testing.T) (all []manifest) {
 var (
 	block   = regexp.MustCompile("(?ms)^ *```yaml\n(.*?)^ *```")
 	hasKind = regexp.MustCompile(`(?m)^kind:`)
-	// Upstream has no definitions for these. test/docs creates them in Skiff.
-	isChart = regexp.MustCompile(`(?m)^apiVersion: helm\.cattle\.io/`)
 )
 
 // documents returns the manifests in a file, for Markdown those in its YAML blocks.
@@ -107,7 +108,7 @@ func documents(t *testing.T, file string) (docs []string) {
 		}
 	}
 	for _, doc := range strings.Split(text, "\n---\n") {
-		if hasKind.MatchString(doc) && !isChart.MatchString(doc) {
+		if hasKind.MatchString(doc) {
 			docs = append(docs, doc)
 		}
 	}
@@ -144,4 +145,11 @@ func TestEveryKindHasAManifest(t *testing.T) {
 		}
 		t.Errorf("testdata/kinds has no manifest for %s", name)
 	}
+}
+
+// isBuiltIn reports whether a manifest is of a built-in group, or too broken to tell.
+func isBuiltIn(doc string) bool {
+	var of metav1.TypeMeta
+	return yaml.Unmarshal([]byte(doc), &of) != nil ||
+		slices.ContainsFunc(builtin.Complete(), func(r *registry.Resource) bool { return r.Group == of.GroupVersionKind().Group })
 }
