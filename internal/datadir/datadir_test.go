@@ -146,6 +146,26 @@ func TestVersions(t *testing.T) {
 	}
 }
 
+func TestReclaim(t *testing.T) {
+	earlier := &datadir.Marker{Format: 2, Skiff: "v0.1.0", Kubernetes: "v1.37.2+skiff1"}
+	for marker, want := range map[string]string{
+		`{"format":2,"skiff":"v0.1.1","kubernetes":"v1.37.3+skiff1","node":"a"}`: "v1.37.3+skiff1",
+		`{"format":2,"skiff":"v0.2.0","kubernetes":"v1.38.0+skiff1","node":"a"}`: earlier.Kubernetes,
+		`{"format":2,"skiff":"v0.3.0","kubernetes":"v1.39.0+skiff1","node":"a"}`: "refused",
+		`{"format":3,"skiff":"v0.2.0","kubernetes":"v1.37.2+skiff1","node":"a"}`: "refused",
+	} {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "version"), []byte(marker), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, refused := errors.AsType[*datadir.NewerError](datadir.Reclaim(dir, earlier))
+		m, err := datadir.ReadMarker(dir)
+		if err != nil || m.Node != "a" || refused != (want == "refused") || !refused && m.Kubernetes != want {
+			t.Errorf("%s: refused %v, now %+v, %v; want %s", marker, refused, m, err, want)
+		}
+	}
+}
+
 // TestRole checks that an agent cannot use a server's directory, and vice versa, and that both can
 // use one that is unused.
 func TestRole(t *testing.T) {

@@ -113,19 +113,24 @@ func CheckUsable(dir string, as Role) error {
 	return m.check(dir, as)
 }
 
-// Reclaim marks a directory for this version again, after the next one has failed its trial. It returns a
-// NewerError if that has changed the format. A newer Kubernetes is no obstacle: both versions share a store during
-// every upgrade of several servers, so the next one cannot write anything yet that this one does not read.
-// No process may use the directory.
-func Reclaim(dir string) error {
+// Own returns a marker with nothing but this version.
+func Own() *Marker {
+	var m Marker
+	m.setVersion()
+	return &m
+}
+
+// Reclaim marks a directory for an earlier version again, after a later one has failed to start. It returns a
+// NewerError unless the directory is usable by that version. No process may use the directory.
+func Reclaim(dir string, earlier *Marker) error {
 	m, err := ReadMarker(dir)
-	if err != nil || m == nil || m.checkVersion(dir) == nil {
+	if err != nil || m == nil || !m.isNewerThan(earlier) {
 		return err
 	}
-	if m.Format > format {
+	if !m.UsableBy(earlier) {
 		return &NewerError{Dir: dir, Marker: *m}
 	}
-	m.setVersion()
+	m.Skiff, m.Kubernetes = earlier.Skiff, earlier.Kubernetes
 	b, err := m.encode()
 	if err != nil {
 		return err
@@ -182,27 +187,32 @@ func (m *Marker) encode() ([]byte, error) {
 // checkVersion returns an error if a newer version has used the directory: it may have another
 // format, or objects of a newer Kubernetes minor version, which this API server cannot read.
 func (m *Marker) checkVersion(dir string) error {
-	if m.Format > format || minorAfter(m.Kubernetes, version.Kubernetes) {
+	if m.isNewerThan(Own()) {
 		return &NewerError{Dir: dir, Marker: *m}
 	}
 	return nil
 }
 
-// minorAfter reports whether a is of a later minor release than b. It is false if either is
-// not a version.
-func minorAfter(a, b string) bool {
-	x, errX := apimachineryversion.ParseSemantic(a)
-	y, errY := apimachineryversion.ParseSemantic(b)
+func (m *Marker) isNewerThan(other *Marker) bool {
+	return m.Format > other.Format || m.isAhead(other, 0)
+}
+
+// isAhead reports whether the marker's Kubernetes is more than some minor releases after the other one's. It is
+// false if either is not a version.
+func (m *Marker) isAhead(other *Marker, minors uint) bool {
+	x, errX := apimachineryversion.ParseSemantic(m.Kubernetes)
+	y, errY := apimachineryversion.ParseSemantic(other.Kubernetes)
 	if errX != nil || errY != nil {
 		return false
 	}
-	return x.Major() > y.Major() || x.Major() == y.Major() && x.Minor() > y.Minor()
+	return x.Major() > y.Major() || x.Major() == y.Major() && x.Minor() > y.Minor()+minors
 }
 
-// UsableBy reports whether the version that has written an earlier marker of the directory can still
-// use it.
+// UsableBy reports whether an earlier version can reclaim the directory. The next minor release of Kubernetes is no
+// obstacle: both share a store during every upgrade of several servers, so it cannot write anything yet that the
+// earlier one does not read.
 func (m *Marker) UsableBy(earlier *Marker) bool {
-	return m.Format <= earlier.Format && !minorAfter(m.Kubernetes, earlier.Kubernetes)
+	return m.Format <= earlier.Format && !m.isAhead(earlier, 1)
 }
 
 func (m *Marker) setVersion() {

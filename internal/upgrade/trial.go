@@ -60,7 +60,7 @@ func (m *Member) Resume(ctx context.Context, watching func(version string)) (sto
 		slog.Info("the cluster has accepted the new version, restarting it", "version", r.To)
 		return false, m.exec()
 	}
-	if datadir.Reclaim(m.cfg.DataDir) == nil || !m.isMarkedNewer() {
+	if datadir.Reclaim(m.cfg.DataDir, datadir.Own()) == nil || !m.isMarkedNewer() {
 		m.fail(r, err)
 		return false, nil
 	}

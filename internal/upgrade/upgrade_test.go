@@ -18,6 +18,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	utilversion "k8s.io/apimachinery/pkg/util/version"
+
 	"skiff/internal/datadir"
 	"skiff/internal/release"
 	"skiff/internal/release/releasetest"
@@ -287,7 +289,8 @@ func TestBecomes(t *testing.T) {
 
 // TestReturnFromNewerKubernetes checks that only a new format keeps the old version from returning.
 func TestReturnFromNewerKubernetes(t *testing.T) {
-	b := started(t, `echo '{"format": 1, "kubernetes": "v1.999.0", "node": "shed"}' >"$DIR/version"; exit 1`)
+	next := utilversion.MustParse(version.Kubernetes).AddMinor(1) // no later one gets a trial
+	b := started(t, `echo '{"format": 1, "kubernetes": "v`+next.String()+`", "node": "shed"}' >"$DIR/version"; exit 1`)
 	b.resume(t.Context())
 	b.hasFailed("has ended")
 	if m, err := datadir.ReadMarker(b.dir); err != nil || m.Node != "shed" || b.m.isMarkedNewer() {

@@ -96,8 +96,11 @@ func (i *installation) stopNew(ctx context.Context) error {
 	if !i.started {
 		return nil
 	}
-	if err := i.stop(ctx); err != nil || i.marker != nil {
+	if err := i.stop(ctx); err != nil {
 		return err
+	}
+	if i.marker != nil {
+		return datadir.Reclaim(i.path(i.DataDir), i.marker)
 	}
 	return i.UndoStart(ctx)
 }
