@@ -432,6 +432,7 @@ func (cp *controlPlane) start(ctx context.Context, group *errgroup.Group) error 
 		group.Go(func() error { return cp.backups.Run(ctx) })
 	}
 	group.Go(func() error { cp.nodeKeys.Informer.RunWithContext(ctx); return nil })
+	group.Go(func() error { return cp.disconnectReplacedAgents(ctx) })
 	if cp.dnsConfig != nil {
 		group.Go(func() error { cp.dnsConfig.RunWithContext(ctx); return nil })
 	}

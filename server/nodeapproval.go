@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/x509"
 
 	"skiff/server/controllers/csrapproving"
 )
@@ -22,4 +23,28 @@ func (cp *controlPlane) makeKeyring() (err error) {
 		cp.api.Disconnect(context.Background(), user, cp.nodeKeys.Revoked)
 	})
 	return err
+}
+
+// revoked returns an error if a client certificate may no longer be used.
+func (cp *controlPlane) revoked(ctx context.Context, c *x509.Certificate) error {
+	if err := cp.refuseServerName(ctx, c); err != nil {
+		return err
+	}
+	return cp.nodeKeys.Revoked(ctx, c)
+}
+
+func (cp *controlPlane) refuseServerName(_ context.Context, c *x509.Certificate) error {
+	return csrapproving.RefuseServerName(c, cp.state.store.IsServer)
+}
+
+// disconnectReplacedAgents closes the connections of an agent when a server joins with its name, until ctx ends.
+func (cp *controlPlane) disconnectReplacedAgents(ctx context.Context) error {
+	for serversChanged := cp.addrs.Subscribe(); ; {
+		cp.api.Disconnect(ctx, "", cp.refuseServerName)
+		select {
+		case <-serversChanged:
+		case <-ctx.Done():
+			return nil
+		}
+	}
 }

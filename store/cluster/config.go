@@ -31,7 +31,7 @@ type Config struct {
 	Cluster string
 	// Seeds are the addresses of servers of that cluster, host:port.
 	Seeds []string
-	// Changed, if not nil, is called when the result of Reachable has changed.
+	// Changed, if not nil, is called when the result of Reachable or IsServer may have changed. It must not block.
 	Changed func()
 	// Witness is set for a server that votes but does not use the state. It transfers leadership
 	// whenever it is elected.

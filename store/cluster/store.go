@@ -266,6 +266,7 @@ func (s *Store) openState(newest raft.SnapshotMeta) error {
 		History:        s.cfg.history(),
 		BeforeSnapshot: s.raftLog.Sync,
 		Applied:        s.applied,
+		ServersChanged: s.cfg.Changed,
 	})
 	if err != nil {
 		return err

@@ -35,6 +35,8 @@ type Config struct {
 	BeforeSnapshot func() error
 	// Applied is called with the number of entries and bytes after each batch.
 	Applied func(entries, bytes int)
+	// ServersChanged, if not nil, is called for each entry that changes the servers. It must not block.
+	ServersChanged func()
 }
 
 const (
@@ -126,6 +128,9 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 			out[i] = f.command(log)
 		case raft.LogConfiguration:
 			f.servers, f.serversIndex = log.Data, log.Index
+			if f.cfg.ServersChanged != nil {
+				f.cfg.ServersChanged()
+			}
 		}
 		bytes += len(log.Data)
 		f.applied.Store(log.Index)

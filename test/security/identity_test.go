@@ -163,6 +163,50 @@ func TestNodesAreNoServers(t *testing.T) {
 	}
 }
 
+// TestServerTakesName checks that an agent loses its access when a server joins with its name, with which it would be
+// trusted like that server.
+func TestServerTakesName(t *testing.T) {
+	t.Parallel()
+	lan := host.NewNetwork(t)
+	one, two := host.New(t, host.Config{Network: lan, NodeName: "one"}), host.New(t, host.Config{Network: lan, NodeName: "two"})
+	one.Start("--disable-agent")
+	token, err := pki.ParseToken(one.Token())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := join.Config{Dir: t.TempDir(), NodeName: "two", Server: one.URL(), Token: token, Dial: one.Dial, Logger: slog.New(slog.DiscardHandler)}
+	agent, err := join.Join(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer agent.Close()
+	services := kubernetes.NewForConfigOrDie(agent.RESTConfig()).CoreV1().Services("")
+	w, err := services.Watch(t.Context(), metav1.ListOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Stop()
+
+	two.Start("--witness", "--server", one.URL(), "--token", strings.TrimSpace(one.Skiff("token", "create", "--role", "server")))
+	eventually(t, "the agent's watch ends", func() error {
+		select {
+		case _, open := <-w.ResultChan():
+			if !open {
+				return nil
+			}
+		default:
+		}
+		return errors.New("it is open")
+	})
+	if _, err := services.List(t.Context(), metav1.ListOptions{}); !strings.Contains(fmt.Sprint(err), `a server has joined as "two"`) {
+		t.Errorf("the agent's request: %v", err)
+	}
+	cfg.Dir = t.TempDir()
+	if _, err := join.Join(t.Context(), cfg); !strings.Contains(fmt.Sprint(err), "is a name of the server") {
+		t.Errorf("another agent with the witness's name: %v", err)
+	}
+}
+
 // requestServing requests a serving certificate for a node, and returns it, or the reason for the
 // denial.
 func requestServing(t *testing.T, clients kubernetes.Interface, m *join.NodeIdentity, dns, ip string) (chain []byte, why string) {

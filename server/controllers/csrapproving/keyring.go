@@ -144,3 +144,12 @@ func (k *Keyring) onDelete(obj any) {
 	defer k.mu.Unlock()
 	delete(k.keys, strings.TrimPrefix(name.Name, recordPrefix))
 }
+
+// RefuseServerName returns an error if c is a node's certificate with the name of a server. A server's own node needs
+// no certificate, so c is that of an agent that had the name earlier, and that would now be trusted like the server.
+func RefuseServerName(c *x509.Certificate, isServer func(name string) bool) error {
+	if node, ok := nodeOf(c); ok && isServer(node) {
+		return unauthorized("a server has joined as %q: run skiff uninstall on this box and join with another --node-name", node)
+	}
+	return nil
+}
