@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/time/rate"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"skiff/server/adminapi"
@@ -26,12 +25,11 @@ const maxIssuerResponse = 256 << 10
 // relay has no secret and no state: it can do nothing that its caller could not do at the issuer.
 type relay struct {
 	providers func() []oidc.Provider
-	// limit protects the issuers, because anybody can call the relay.
-	limit *rate.Limiter
+	limits    *limits
 }
 
 func newRelay(providers func() []oidc.Provider) *relay {
-	return &relay{providers: providers, limit: rate.NewLimiter(2, 20)}
+	return &relay{providers: providers, limits: newLimits()}
 }
 
 // oidcRequest redeems a code or a refresh token. With neither, it asks where users sign in.
@@ -80,7 +78,7 @@ func (l *relay) answer(r *http.Request) (any, error) {
 	if i < 0 {
 		return nil, apierrors.NewBadRequest("this server does not know the issuer, reload the page")
 	}
-	if !l.limit.Allow() {
+	if !l.limits.allow(r) {
 		return nil, apierrors.NewTooManyRequests("too many users are signing in, try again in a moment", 1)
 	}
 	p := providers[i]
