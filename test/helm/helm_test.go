@@ -79,6 +79,7 @@ func TestBadInput(t *testing.T) {
 		{"values.yaml", "-- values.yaml --\nreplicas: 1\n", "needs --values"},
 		{"app", template + "{{ nope }}", `(app/templates/t.yaml:1): function "nope" not defined`},
 		{"app", chartFile + "-- app/values.schema.json --\n" + `{"required": ["host"]}`, "missing property 'host'"},
+		{"app", chartFile + "-- app/values.schema.json --\n" + `{"$ref": "file:///proc/self/cwd/own.json"}` + "\n-- own.json --\n{}", "no URLLoader"},
 		{"app", "-- app/Chart.yaml --\n{apiVersion: v2, name: app, version: 1.0.0, dependencies: [{name: db}]}", "helm dependency build"},
 		{"app", template + `{{ $s := "x" }}{{ range until 40 }}{{ $s = cat $s $s }}{{ end }}`, "more than the 128 MiB"},
 		{"app", template + `{{ $d := dict }}{{ $_ := set $d "d" $d }}{{ print $d }}`, "more than the 128 MiB"},

@@ -95,7 +95,7 @@ func limitMemory(bytes int64) error {
 	return syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: limit, Max: limit})
 }
 
-// stepBack leaves processors and memory to the server, and loses access to its files, which the schema of a chart could refer to.
+// stepBack leaves processors and memory to the server, and loses access to its files.
 func stepBack() error {
 	threads, _ := os.ReadDir("/proc/self/task") // later threads inherit the priority
 	for _, thread := range threads {
