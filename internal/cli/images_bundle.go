@@ -33,7 +33,7 @@ func bundleCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "values", Usage: "file with values for the charts among the sources"},
 			&cli.StringSliceFlag{Name: "image", Usage: "further image, such as one that an operator starts"},
 			&cli.StringFlag{Name: "docker-config", Usage: "Docker's config.json with credentials"},
-			&cli.BoolFlag{Name: "dry-run", Usage: "only print the images", DisableDefaultText: true},
+			&cli.BoolFlag{Name: "dry-run", Usage: "only print the images; FILE can be left out", DisableDefaultText: true},
 		},
 		Action: bundleImages,
 	}
@@ -43,7 +43,10 @@ func bundleImages(c *cli.Context) error {
 	path, sources := c.Args().First(), c.Args().Tail()
 	// Otherwise, a manifest would be overwritten if somebody forgets the file.
 	isArchive := slices.ContainsFunc([]string{".tar", ".tar.gz", ".tar.zst"}, func(suffix string) bool { return strings.HasSuffix(path, suffix) })
-	if !isArchive || len(sources)+len(c.StringSlice("image")) == 0 {
+	if c.Bool("dry-run") && !isArchive {
+		sources = c.Args().Slice()
+	}
+	if !isArchive && !c.Bool("dry-run") || len(sources)+len(c.StringSlice("image")) == 0 {
 		return usagef("skiff images bundle takes a file that ends in .tar, .tar.gz or .tar.zst, and then manifests or charts")
 	}
 	data, err := dataDir(c)

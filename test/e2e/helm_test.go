@@ -305,6 +305,9 @@ func testBundle(c charts) {
 	file, manifest := filepath.Join(c.Dir, "chart.yaml"), c.manifest(staticChart+", set: {hookImage: '"+image+"'}")
 	write(c.t, file, "---\n"+manifest)
 	archive := filepath.Join(directory(c.t, c.Host, "images"), "bundle.tar.zst")
+	if got := c.Skiff("images", "bundle", "--dry-run", file); got != image+"\n" {
+		c.t.Errorf("a dry run has found %q", got)
+	}
 	if got := c.Skiff("images", "bundle", archive, file); got != image+"\n" {
 		c.t.Errorf("bundled %q", got)
 	}
