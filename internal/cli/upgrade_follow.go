@@ -16,9 +16,9 @@ import (
 
 const (
 	followInterval = 250 * time.Millisecond
-	// blockedPatience is how long the command waits for a block to pass. Agents reconnect within seconds
-	// after a server's restart.
-	blockedPatience = 20 * time.Second
+	// blockedGrace is how long a block lasts before the command mentions it, and blockedPatience how long it waits for
+	// one to pass. Agents reconnect within seconds after a server's restart.
+	blockedGrace, blockedPatience = 8 * time.Second, 20 * time.Second
 	// silentPatience is how long it waits for a server that does not answer, beyond the timeout of a trial.
 	silentPatience = 2 * time.Minute
 )
@@ -39,7 +39,7 @@ func followUpgrade(ctx context.Context, w io.Writer, get func(context.Context) (
 			if u.Status.Phase != upgrade.Blocked {
 				unblocked = answered
 			}
-			if ended, err := showUpgrade(w, &shown, u.Status, time.Since(unblocked) > blockedPatience); ended {
+			if ended, err := showUpgrade(w, &shown, u.Status, time.Since(unblocked)); ended {
 				return err
 			}
 		}
@@ -62,7 +62,10 @@ func isAbout(err error, name string) bool {
 }
 
 // showUpgrade prints what is new in a status, and returns the command's result if it has one.
-func showUpgrade(w io.Writer, shown *upgrade.Status, s upgrade.Status, stuck bool) (ended bool, err error) {
+func showUpgrade(w io.Writer, shown *upgrade.Status, s upgrade.Status, blocked time.Duration) (ended bool, err error) {
+	if s.Phase == upgrade.Blocked && blocked < blockedGrace {
+		return false, nil
+	}
 	say := func(format string, args ...any) { fmt.Fprintln(w, printable.Text(fmt.Sprintf(format, args...))) }
 	if s.Backup != shown.Backup && s.Backup != "" {
 		say("The backup is %s, made by server %s.", s.Backup, s.BackupServer)
@@ -77,7 +80,7 @@ func showUpgrade(w io.Writer, shown *upgrade.Status, s upgrade.Status, stuck boo
 	case s.Phase == upgrade.Scheduled:
 		say("The cluster continues then by itself; `skiff upgrade` shows the progress.")
 		return true, nil
-	case s.Phase == upgrade.Blocked && stuck:
+	case s.Phase == upgrade.Blocked && blocked > blockedPatience:
 		for _, n := range s.Nodes {
 			if n.Phase == upgrade.Blocked {
 				say("  %s: %s", n.Name, n.Message)

@@ -34,13 +34,13 @@ func TestFollowUpgrade(t *testing.T) {
 	blocked := upgrade.Status{Phase: upgrade.Blocked, Message: "waiting", Nodes: []upgrade.NodeStatus{{Name: "shed", Phase: upgrade.Blocked, Message: "it is off"}}}
 	stale := upgrade.Status{ObservedGeneration: -1, Phase: upgrade.Failed}
 	for want, answers := range map[string][]any{
-		"[0/0] waiting\n[2/2] done\n<nil>":    {stale, blocked, down, blocked, upgrade.Status{Phase: upgrade.Complete, Message: "done", Upgraded: 2, Total: 2}},
-		"shed: it is off\nupgrade: 0 of 0":    {blocked},
-		"upgrade: it has crashed":             {upgrade.Status{Phase: upgrade.Failed, Message: "it has crashed"}},
-		"shows the progress.\n<nil>":          {upgrade.Status{Phase: upgrade.Scheduled}},
-		"`skiff status`: connection refused":  {blocked, down},
-		"no controller has taken it up":       {stale},
-		"upgrade: the Upgrade was deleted; n": {apierrors.NewNotFound(upgrade.Resource.GroupResource(), upgrade.Name)},
+		"^[2/2] done\n<nil>": {stale, blocked, down, blocked, upgrade.Status{Phase: upgrade.Complete, Message: "done", Upgraded: 2, Total: 2}},
+		"^[0/0] waiting\n  shed: it is off\nupgrade: 0 of 0": {blocked},
+		"upgrade: it has crashed":                            {upgrade.Status{Phase: upgrade.Failed, Message: "it has crashed"}},
+		"shows the progress.\n<nil>":                         {upgrade.Status{Phase: upgrade.Scheduled}},
+		"`skiff status`: connection refused":                 {blocked, down},
+		"no controller has taken it up":                      {stale},
+		"upgrade: the Upgrade was deleted; n":                {apierrors.NewNotFound(upgrade.Resource.GroupResource(), upgrade.Name)},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
@@ -52,7 +52,7 @@ func TestFollowUpgrade(t *testing.T) {
 				}
 				return &upgrade.Upgrade{Status: next.(upgrade.Status)}, nil
 			})
-			if got := out.String() + fmt.Sprint(err); !strings.Contains(got, want) {
+			if got := "^" + out.String() + fmt.Sprint(err); !strings.Contains(got, want) {
 				t.Errorf("%s\nwant %s", got, want)
 			}
 		})
