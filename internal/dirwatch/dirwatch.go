@@ -16,6 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 )
@@ -30,13 +31,21 @@ const (
 	Removed Event = unix.IN_DELETE | unix.IN_MOVED_FROM
 	// Created is any new name. Links are complete as soon as they exist, files are not.
 	Created Event = unix.IN_CREATE
+	// Linked is Created without the files that have only this name.
+	Linked Event = Created | onlyLinks
+
+	onlyLinks Event = 1 << 12 // inotify does not use this bit
 )
 
 // ErrGone is returned once the directory itself was removed, renamed or unmounted.
 var ErrGone = errors.New("the directory was removed")
 
 // Watch watches one directory, without its subdirectories.
-type Watch struct{ file *os.File }
+type Watch struct {
+	file   *os.File
+	dir    string
+	events Event
+}
 
 // New watches a directory, which must exist. Read the directory after that, so that nothing is
 // missed.
@@ -46,14 +55,14 @@ func New(dir string, events Event) (*Watch, error) {
 		return nil, fmt.Errorf("watch %s: %w", dir, err)
 	}
 	f := os.NewFile(uintptr(fd), "inotify")
-	if _, err := unix.InotifyAddWatch(fd, dir, uint32(events)|unix.IN_MOVE_SELF|unix.IN_ONLYDIR); err != nil {
+	if _, err := unix.InotifyAddWatch(fd, dir, uint32(events&^onlyLinks)|unix.IN_MOVE_SELF|unix.IN_ONLYDIR); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("watch %s: %w", dir, err)
 	}
-	return &Watch{f}, nil
+	return &Watch{f, dir, events}, nil
 }
 
-// Next waits for changes and returns the names of the files. An empty name means that events
+// Next waits for changes and returns the names of the files, possibly none. An empty name means that events
 // were lost, and any file may have changed. After Close, the error is os.ErrClosed.
 func (w *Watch) Next() ([]string, error) {
 	var buf [4096]byte
@@ -67,11 +76,19 @@ func (w *Watch) Next() ([]string, error) {
 		if mask&(unix.IN_IGNORED|unix.IN_MOVE_SELF|unix.IN_UNMOUNT) != 0 {
 			return nil, ErrGone
 		}
-		name := rest[unix.SizeofInotifyEvent : unix.SizeofInotifyEvent+size]
-		names = append(names, string(bytes.TrimRight(name, "\x00")))
+		name := string(bytes.TrimRight(rest[unix.SizeofInotifyEvent:unix.SizeofInotifyEvent+size], "\x00"))
+		if mask&unix.IN_CREATE == 0 || w.events&onlyLinks == 0 || isLink(filepath.Join(w.dir, name)) {
+			names = append(names, name)
+		}
 		rest = rest[unix.SizeofInotifyEvent+size:]
 	}
 	return names, nil
+}
+
+// isLink reports whether a name is a symbolic link, or one of several names of a file.
+func isLink(path string) bool {
+	var s unix.Stat_t
+	return unix.Lstat(path, &s) == nil && (s.Mode&unix.S_IFMT == unix.S_IFLNK || s.Nlink > 1)
 }
 
 // Close stops the watch. A waiting Next returns.

@@ -39,6 +39,8 @@ type DirImporter struct {
 
 	// synced is set after the first Sync. That tries failed archives again, because the cause may have been a full disk.
 	synced bool
+	// skipped are the files that the last Sync has not tried to import.
+	skipped map[string]bool
 }
 
 // Run imports the new archives in the directory, and then each one that appears, once it is
@@ -50,7 +52,7 @@ func (d *DirImporter) Run(ctx context.Context) error {
 		return fmt.Errorf("create the images directory: %w", err)
 	}
 	// Watch before the first Sync, so that no archive is missed in between.
-	changes, err := dirwatch.New(d.Dir, dirwatch.Written)
+	changes, err := dirwatch.New(d.Dir, dirwatch.Written|dirwatch.Linked)
 	if err != nil {
 		return err
 	}
@@ -71,7 +73,7 @@ func (d *DirImporter) Run(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("watch %s: %w", d.Dir, err)
 		}
-		if slices.ContainsFunc(names, func(n string) bool { return n == "" || isArchive(n) }) {
+		if slices.ContainsFunc(names, func(name string) bool { return !isHidden(name) }) {
 			d.log(ctx, d.Sync(ctx))
 		}
 	}
@@ -86,19 +88,18 @@ func (d *DirImporter) Sync(ctx context.Context) error {
 		return fmt.Errorf("read the images directory: %w", err)
 	}
 	rec := loadRecord(d.Record)
-	seen := record{}
+	seen, skipped := record{}, map[string]bool{}
 	var errs []error
 	for _, e := range entries {
 		path := filepath.Join(d.Dir, e.Name())
-		info, err := os.Stat(path)
-		if errors.Is(err, fs.ErrNotExist) {
+		if isHidden(e.Name()) {
 			continue
 		}
+		info, err := statArchive(path)
 		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		if !isArchive(e.Name()) || !info.Mode().IsRegular() {
+			if skipped[e.Name()] = true; !d.skipped[e.Name()] {
+				d.Logger.Warn("a file in the images directory is not imported", "file", path, "reason", err)
+			}
 			continue
 		}
 		now := fingerprint(info)
@@ -122,7 +123,7 @@ func (d *DirImporter) Sync(ctx context.Context) error {
 		}
 		seen[e.Name()] = now
 	}
-	d.synced = true
+	d.synced, d.skipped = true, skipped
 	return errors.Join(append(errs, seen.save(d.Record, rec))...)
 }
 
@@ -149,9 +150,21 @@ func (d *DirImporter) log(ctx context.Context, err error) {
 	}
 }
 
-func isArchive(name string) bool {
-	if strings.HasPrefix(name, ".") {
-		return false // tools like rsync write to a hidden file and rename it when it is complete
+// isHidden reports whether a file is left alone. Tools like rsync write to a hidden file, and rename it when it is complete.
+func isHidden(name string) bool { return strings.HasPrefix(name, ".") }
+
+// statArchive follows links. Its error says why a file is not an archive.
+func statArchive(path string) (fs.FileInfo, error) {
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, errors.New("it is a broken symbolic link, or was just removed")
+	case err != nil:
+		return nil, err
+	case !info.Mode().IsRegular():
+		return nil, errors.New("it is not a regular file")
+	case !slices.ContainsFunc(ArchiveExtensions, func(end string) bool { return strings.HasSuffix(path, end) }):
+		return nil, errors.New("its name does not end in .tar, .tar.gz, .tar.zst or .tar.bz2")
 	}
-	return slices.ContainsFunc(ArchiveExtensions, func(end string) bool { return strings.HasSuffix(name, end) })
+	return info, nil
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -136,11 +137,30 @@ func TestRunImportsWhatAppearsComplete(t *testing.T) {
 	if err := half.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for !f.HasImages(ctx, []string{"first", "moved", "slow"}) {
+	put(t, w, ".target", "image linked")
+	if err := os.Symlink(".target", filepath.Join(w.Dir, "linked.tar")); err != nil {
+		t.Fatal(err)
+	}
+	for !f.HasImages(ctx, []string{"first", "moved", "slow", "linked"}) {
 		<-f.wake
 	}
 	cancel()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("Run ended with %v", err)
+	}
+}
+
+func TestSyncReportsSkippedFilesOnce(t *testing.T) {
+	var log strings.Builder
+	w := newWatcher(t, newImporter())
+	w.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	put(t, w, "a.zip", "image a")
+	put(t, w, ".partial", "image b")
+	err := errors.Join(os.Symlink("nowhere", filepath.Join(w.Dir, "c.tar")), os.Mkdir(filepath.Join(w.Dir, "d.tar"), 0o755))
+	if err := errors.Join(err, w.Sync(t.Context()), w.Sync(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if !regexp.MustCompile(`^.*a.zip.*does not end in.*\n.*c.tar.*broken.*\n.*d.tar.*not a regular.*\n$`).MatchString(log.String()) {
+		t.Errorf("the log:\n%s", &log)
 	}
 }
