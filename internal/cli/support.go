@@ -65,6 +65,7 @@ func supportOptions(c *cli.Context) (support.Options, error) {
 	if err != nil && box.Instance.DataDir == "" {
 		return support.Options{}, err
 	}
+	box.Public = true
 	dir := box.Instance.DataDir
 	o := support.Options{DataDir: dir, RunDir: instance.Of(dir).RunDir(), LogCommand: box.Instance.Log, NoAPI: errors.New("no server runs on this box, or it has no credentials")}
 	if box.Client != nil {

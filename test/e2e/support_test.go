@@ -29,6 +29,10 @@ func TestSupport(t *testing.T) {
 	write(t, manifest, plantedObjects)
 	h.Kubectl("apply", "-f", manifest)
 	h.Kubectl("wait", "--for=jsonpath={.status.phase}=Failed", "pod/leaky", "--timeout=60s")
+	// The error of this chart quotes a value that is in no Secret.
+	chart := charts{h, t, "leaky"}
+	chart.apply(chart.manifest("chartContent: " + base64.StdEncoding.EncodeToString([]byte(packChart(t, "1.0.0"))) + ", backOffLimit: 0, set: {label: 'planted value'}"))
+	chart.awaitStatus("planted value")
 	token := h.Token()
 	secrets := []string{
 		"planted", base64.StdEncoding.EncodeToString([]byte("planted-secret")), "PRIVATE KEY",
@@ -55,9 +59,10 @@ func TestSupport(t *testing.T) {
 		t.Logf("%s has %d files; missing:\n%s", name, len(files), files["skiff-support/missing.txt"])
 	}
 	check("running.tar.gz", map[string]string{
-		"skiff.log": "a careless line: [redacted]", "config.txt": "node-name: box", "version.txt": "kubernetes", "status.txt": "server", "check.txt": "kernel",
+		"skiff.log": "a careless line: [redacted]", "config.txt": "node-name: box", "version.txt": "kubernetes", "status.txt": "the Helm chart default/leaky has failed", "check.txt": "kernel",
 		"cluster/pods.jsonl": `"exitCode":3`, "cluster/nodes.jsonl": "kubeletVersion", "cluster/events.jsonl": "it was [redacted]",
 		"cluster/servers.json": `"leader":true`, "cluster/metrics.txt": "go_goroutines", "box/system.txt": "MemTotal",
+		"cluster/helmcharts.jsonl": "InstallFailed",
 	})
 	h.Stop()
 	appendTo(h.ConfigFile, "tokn: planted-typo\n")

@@ -27,6 +27,8 @@ type Options struct {
 	// BackupInterval is the time between a server's regular backups, 0 for none.
 	BackupInterval time.Duration
 	Now            time.Time
+	// Public leaves out the messages that may quote the values of charts, or manifests.
+	Public bool
 }
 
 var onlyRoot = Problem{"only root may see what runs on this box", "run this with sudo"}

@@ -28,6 +28,14 @@ func listCustom(ctx context.Context, o *Options, path string) (list customList, 
 	return list, err
 }
 
+// quote returns the end of a problem's text with a message, unless the report is public.
+func (o *Options) quote(message string) string {
+	if o.Public {
+		return ""
+	}
+	return ": " + firstLine(message)
+}
+
 func charts(ctx context.Context, o *Options, _ *Report) (list []Problem) {
 	all, err := listCustom(ctx, o, "/apis/helm.cattle.io/v1/helmcharts")
 	if err != nil {
@@ -36,7 +44,7 @@ func charts(ctx context.Context, o *Options, _ *Report) (list []Problem) {
 	for _, c := range all.Items {
 		if failed := meta.FindStatusCondition(c.Status.Conditions, "Failed"); failed != nil && failed.Status == metav1.ConditionTrue {
 			list = append(list, Problem{
-				fmt.Sprintf("the Helm chart %s/%s has failed: %s", c.Metadata.Namespace, c.Metadata.Name, firstLine(failed.Message)),
+				fmt.Sprintf("the Helm chart %s/%s has failed%s", c.Metadata.Namespace, c.Metadata.Name, o.quote(failed.Message)),
 				fmt.Sprintf("skiff kubectl describe helmchart %s --namespace %s", c.Metadata.Name, c.Metadata.Namespace),
 			})
 		}

@@ -3,12 +3,15 @@ package support
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"path"
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/rest"
 
 	"skiff/server/membership"
@@ -104,16 +107,29 @@ var publicKeys = []string{"namespace", "username", "ca.crt", "tls.crt", "token-i
 // not something that a message quotes.
 const maxSecret = 8 << 10
 
-// learnSecrets adds the values of all Secrets to r.
+// namespaceBudget limits the memory for the Secrets of one namespace, in bytes. A tenant can use up only its own.
+const namespaceBudget = 4 << 20
+
+// learnSecrets adds the values of all Secrets to r. Its error names the namespaces that have too many.
 func learnSecrets(ctx context.Context, api rest.Interface, r *redactor) error {
-	return each(ctx, api, "/api/v1/secrets", func(secret struct{ Data map[string][]byte }) error {
+	used, exceeded := map[string]int{}, sets.New[string]()
+	err := each(ctx, api, "/api/v1/secrets", func(secret corev1.Secret) error {
 		for key, value := range secret.Data {
-			if len(value) <= maxSecret && !slices.Contains(publicKeys, key) {
+			switch before := r.size; {
+			case len(value) > maxSecret || slices.Contains(publicKeys, key):
+			case used[secret.Namespace] > namespaceBudget:
+				exceeded.Insert(secret.Namespace)
+			default:
 				r.add(string(value))
+				used[secret.Namespace] += r.size - before
 			}
 		}
 		return nil
 	})
+	if err == nil && len(exceeded) > 0 {
+		err = fmt.Errorf("there are too many in %s", strings.Join(sets.List(exceeded), ", "))
+	}
+	return err
 }
 
 // quotingEvents are the reasons of events whose messages have the commands or the output of containers.
@@ -129,10 +145,29 @@ func writeObject(w io.Writer, o map[string]any, fields string) error {
 		delete(o, "message")
 	}
 	removeOutput(o["status"])
+	removeChartMessages(o)
 	// YAML would fold long texts, and escapes for HTML would hide the secrets in them as well.
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false)
 	return out.Encode(pick(o, paths))
+}
+
+// removeChartMessages removes the messages of a HelmChart and of its events. The errors of templates, of schemas and of the
+// API quote its values.
+func removeChartMessages(o map[string]any) {
+	if kind, _, _ := unstructured.NestedString(o, "involvedObject", "kind"); kind == "HelmChart" {
+		delete(o, "message")
+	}
+	if o["kind"] != "HelmChart" {
+		return
+	}
+	conditions, _, _ := unstructured.NestedFieldNoCopy(o, "status", "conditions")
+	list, _ := conditions.([]any)
+	for _, c := range list {
+		if c, ok := c.(map[string]any); ok {
+			delete(c, "message")
+		}
+	}
 }
 
 // removeOutput removes the messages of containers that have ended or whose hooks have failed.

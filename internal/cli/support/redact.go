@@ -16,10 +16,15 @@ const Redacted = "[redacted]"
 // everywhere, and the gaps would give them away.
 const minSecret = 8
 
+// entrySize is roughly the memory of an entry in a map, in bytes.
+const entrySize = 80
+
 // redactor removes secrets from texts.
 type redactor struct {
 	// secrets are indexed by their first minSecret bytes.
 	secrets map[string][]string
+	// size is roughly their memory, in bytes.
+	size int
 	// patterns match what looks like one. They are compiled at their first use.
 	patterns []*regexp.Regexp
 }
@@ -47,6 +52,7 @@ func (r *redactor) index(forms ...string) {
 	for i, form := range forms {
 		if i == 0 || form != forms[0] {
 			r.secrets[form[:minSecret]] = append(r.secrets[form[:minSecret]], form)
+			r.size += len(form) + entrySize
 		}
 	}
 }

@@ -90,7 +90,7 @@ func (a *archive) learnCluster(ctx context.Context, o Options) error {
 		return err
 	}
 	if err := learnSecrets(ctx, o.API, a.redactor); err != nil {
-		fmt.Fprintf(&a.missing, "the texts were not searched for the values of the cluster's Secrets: %v\n", err)
+		fmt.Fprintf(&a.missing, "the texts were not searched for the values of all of the cluster's Secrets: %v\n", err)
 	}
 	return nil
 }

@@ -3,8 +3,17 @@ package support
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/rest/fake"
 )
 
 func TestRedact(t *testing.T) {
@@ -64,5 +73,20 @@ func TestWriteObject(t *testing.T) {
 		if err := writeObject(&got, o, commonFields+" reason message spec.containers.name"); err != nil || got.String() != want+"\n" {
 			t.Errorf("%s%v\nwant %s", got.String(), err, want)
 		}
+	}
+}
+
+// TestManySecrets checks that a tenant's Secrets neither take all memory, nor keep those of others from being found.
+func TestManySecrets(t *testing.T) {
+	secret := func(namespace, value string) corev1.Secret {
+		return corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace}, Data: map[string][]byte{"key": []byte(value)}}
+	}
+	flood := slices.Repeat([]corev1.Secret{secret("flood", strings.Repeat("12345678\n", maxSecret/9))}, 200)
+	list, _ := json.Marshal(corev1.SecretList{Items: append(flood, secret("victim", "a-password"))})
+	api := &fake.RESTClient{NegotiatedSerializer: scheme.Codecs, Resp: &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(list))}}
+	r := &redactor{}
+	err := learnSecrets(t.Context(), api, r)
+	if fmt.Sprint(err) != "there are too many in flood" || r.size > namespaceBudget*11/10 || r.redact("a-password") != Redacted {
+		t.Errorf("%v, %d bytes, %s", err, r.size, r.redact("a-password"))
 	}
 }
