@@ -90,6 +90,8 @@ type reconciler struct {
 	// missing contains the time since when recorded files have been missing.
 	missing  map[string]time.Time
 	reporter reporter
+	// published is the text in the ConfigMap of problems, nil if that is unknown.
+	published *string
 }
 
 func (r *reconciler) records() records {
@@ -103,7 +105,11 @@ func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result,
 		r.tries = 0
 	}
 	p := &syncState{reconciler: r, counts: map[string]*count{}}
-	if err := p.run(ctx); err != nil {
+	err := p.run(ctx)
+	if err == nil {
+		err = r.publishProblems(ctx, summarize(p.problems))
+	}
+	if err != nil {
 		p.problem(problem{text: err.Error(), retry: true})
 	}
 	if ctx.Err() != nil {

@@ -238,7 +238,7 @@ func (p *syncState) remove(ctx context.Context, rm removal) bool {
 	was, err := remove(ctx, p.Dynamic, p.kinds, rm)
 	if err != nil {
 		kept := errors.Is(err, errDeletionForbidden)
-		p.problem(problem{file: rm.file, text: fmt.Sprintf("%s: %v", rm.identity, err), retry: !kept})
+		p.problem(problem{file: rm.file, text: fmt.Sprintf("%s: %v", rm.identity, err), retry: !kept, past: kept})
 		return kept
 	}
 	if was {

@@ -21,6 +21,8 @@ type problem struct {
 	transient bool
 	// retry means that the problem may resolve itself without a change of the file.
 	retry bool
+	// past means that the problem happened once, and leaves nothing to correct.
+	past bool
 	// unserved means that the kind of a document is not served.
 	unserved bool
 }

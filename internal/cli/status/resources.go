@@ -3,10 +3,14 @@ package status
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"skiff/internal/datadir"
+	"skiff/server/manifests"
 )
 
 // customList has the fields of a list of custom resources that say what is wrong.
@@ -48,6 +52,22 @@ func charts(ctx context.Context, o *Options, _ *Report) (list []Problem) {
 				fmt.Sprintf("skiff kubectl describe helmchart %s --namespace %s", c.Metadata.Name, c.Metadata.Namespace),
 			})
 		}
+	}
+	return list
+}
+
+func manifestFiles(ctx context.Context, o *Options, _ *Report) (list []Problem) {
+	var found struct{ Data map[string]string }
+	err := get(ctx, o.Client, "/api/v1/namespaces/kube-system/configmaps/"+manifests.ProblemsName, &found)
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
+		return unknown("problems of manifests", err)
+	}
+	for line := range strings.Lines(found.Data[manifests.ProblemsKey]) {
+		file, why, _ := strings.Cut(line, ": ")
+		list = append(list, Problem{fmt.Sprintf("the manifest %s is not applied%s", file, o.quote(why)), "correct the file in the leader's directory " + datadir.ManifestsDir})
 	}
 	return list
 }
