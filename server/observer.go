@@ -13,6 +13,8 @@ type Summary struct {
 	Node string
 	// URL is the URL of the API.
 	URL string
+	// Dashboard is the URL of the dashboard, "" if it is disabled.
+	Dashboard string
 	// Kubeconfig is the path of the administrator's kubeconfig, "" if none was written.
 	Kubeconfig string
 	// Token is the join token for agents, and TokenFile the file that stores it.

@@ -45,6 +45,9 @@ func (cp *controlPlane) awaitReady(ctx context.Context, observer Observer) error
 	if cp.node != nil {
 		summary.Node = cp.cfg.NodeName
 	}
+	if !cp.cfg.Disabled("dashboard") {
+		summary.Dashboard = summary.URL + "/ui/"
+	}
 	observer.Ready(summary)
 	memory.ReleaseAfterStart()
 	return nil

@@ -37,6 +37,9 @@ func reportInstalled(c *cli.Context, done *install.Result) error {
 		return nil
 	}
 	fmt.Fprint(out, nextSteps(program, done.State.Kubeconfig))
+	if url := done.State.Dashboard; url != "" {
+		fmt.Fprintf(out, "  in a browser:      %s\n", url)
+	}
 	line, err := nextBox(c, done)
 	if err != nil {
 		return fmt.Errorf("install: skiff is ready, but could not create a token for the next box: %w", err)

@@ -117,7 +117,7 @@ func (r *reporter) Ready(s server.Summary) {
 	defer r.mu.Unlock()
 	r.forgetToken()
 	r.notify.ready("serving "+s.URL, s.Healthy)
-	r.state.Ready(runstate.Summary{URL: s.URL, Node: s.Node, Kubeconfig: s.Kubeconfig, Witness: s.Witness})
+	r.state.Ready(runstate.Summary{URL: s.URL, Dashboard: s.Dashboard, Node: s.Node, Kubeconfig: s.Kubeconfig, Witness: s.Witness})
 	if s.Witness {
 		r.readyWitness(s)
 		return
@@ -148,6 +148,9 @@ func (r *reporter) next(s server.Summary) []string {
 		lines = append(lines, fmt.Sprintf("look around:       %s kubectl get pods -A", r.program))
 	case s.Kubeconfig != "":
 		lines = append(lines, fmt.Sprintf("look around:       KUBECONFIG=%s %s kubectl get pods -A", s.Kubeconfig, r.program))
+	}
+	if s.Dashboard != "" {
+		lines = append(lines, "in a browser:      "+s.Dashboard)
 	}
 	if s.Kubeconfig != "" {
 		lines = append(lines, "your own kubectl:  export KUBECONFIG="+s.Kubeconfig)

@@ -61,6 +61,8 @@ type Step struct {
 type Summary struct {
 	// URL is the URL of the server's API, or of the server that the agent belongs to.
 	URL string `json:"url,omitempty"`
+	// Dashboard is the URL of the server's dashboard, "" if it has none.
+	Dashboard string `json:"dashboard,omitempty"`
 	// Node is the name of the process's node, "" if it has none.
 	Node string `json:"node,omitempty"`
 	// Kubeconfig is the file with the administrator's credentials, "" if none was written.

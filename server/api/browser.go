@@ -15,7 +15,9 @@ import (
 
 // isForDashboard reports whether the request is for the dashboard's own paths, which need no credentials.
 func (c *call) isForDashboard() bool {
-	return c.s.cfg.Dashboard != nil && (c.info.Path == "/ui" || strings.HasPrefix(c.info.Path, "/ui/"))
+	// Somebody has typed the server's address into a browser. Programs get the list of the API's paths.
+	typed := c.info.Path == "/" && c.r.Header.Get("Sec-Fetch-Mode") == "navigate" && len(c.r.Header["X-Forwarded-For"]) == 0
+	return c.s.cfg.Dashboard != nil && (typed || c.info.Path == "/ui" || strings.HasPrefix(c.info.Path, "/ui/"))
 }
 
 // forwarded reports whether a program like kubectl proxy has sent the request with its own credentials. The browser

@@ -33,7 +33,7 @@ func Files() fs.FS {
 // responseTimeout bounds a request with its response, because anybody can send one.
 const responseTimeout = time.Minute
 
-// Page serves /ui and all paths below it. They need no credentials.
+// Page serves /ui and all paths below it, and sends browsers there from /. They need no credentials.
 type Page struct {
 	files fs.FS
 	oidc  *relay
@@ -59,7 +59,7 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.oidc.ServeHTTP(w, r)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		http.Error(w, "only GET is allowed", http.StatusMethodNotAllowed)
-	case path == "/ui":
+	case path == "/ui" || path == "/":
 		http.Redirect(w, r, "/ui/", http.StatusFound)
 	case path == "/ui/":
 		p.serveDocument(w)

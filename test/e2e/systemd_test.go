@@ -23,7 +23,7 @@ func TestSystemd(t *testing.T) {
 	lan := host.NewNetwork(t)
 	h := host.New(t, host.Config{Network: lan})
 	tellsAll(t, runAsUnit(t, h, "server"), "serving "+h.URL())
-	ended(t, h, runstate.Summary{URL: h.URL(), Node: "box", Kubeconfig: h.Kubeconfig})
+	ended(t, h, runstate.Summary{URL: h.URL(), Dashboard: h.URL() + "/ui/", Node: "box", Kubeconfig: h.Kubeconfig})
 	h.Start()
 	two := host.New(t, host.Config{Network: lan, NodeName: "two"})
 	tellsAll(t, runAsUnit(t, two, "agent", "--server", h.URL(), "--token", h.Token()), "node two of "+h.URL())

@@ -72,7 +72,7 @@ func reportOf(o *Options) *Report {
 	if s == nil || i.Running && !s.Running() { // a process of an earlier version runs
 		return r
 	}
-	r.Phase, r.Version, r.Since, r.URL, r.Witness = s.Phase, s.Version, s.Since, s.URL, s.Witness
+	r.Phase, r.Version, r.Since, r.URL, r.Dashboard, r.Witness = s.Phase, s.Version, s.Since, s.URL, s.Dashboard, s.Witness
 	if s.Node != "" {
 		r.Node = s.Node
 	}

@@ -30,6 +30,8 @@ type Report struct {
 	// URL is the URL of the API, Node the name of this box's node.
 	URL  string `json:"url,omitempty"`
 	Node string `json:"node,omitempty"`
+	// Dashboard is the URL of a server's dashboard.
+	Dashboard string `json:"dashboard,omitempty"`
 	// Witness is set for a server that only votes.
 	Witness bool `json:"witness,omitempty"`
 	// Cluster is nil if this box cannot ask a server about it.
@@ -115,6 +117,9 @@ func (r *Report) Write(w io.Writer, now time.Time) error {
 	}
 	if r.Cluster != nil && r.Role != datadir.Agent {
 		fmt.Fprintf(table, "cluster\t%s\n", r.Cluster)
+		if r.Dashboard != "" {
+			fmt.Fprintf(table, "browser\t%s\n", r.Dashboard)
+		}
 	}
 	if err := table.Flush(); err != nil {
 		return err

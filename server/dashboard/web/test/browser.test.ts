@@ -51,7 +51,7 @@ describe("the dashboard", () => {
   afterEach(() => assert.deepEqual(faults.splice(0), []));
 
   it("explains bad credentials, and signs in without sending the private key", async () => {
-    await go("");
+    await page.goto(env.SERVER);
     await page.getByLabel("Or paste").fill("nonsense");
     await press("Sign in");
     await see("does not accept these credentials");
