@@ -59,6 +59,7 @@ func (c *call) nonResource() error {
 
 func serveVersion(w http.ResponseWriter, _ *http.Request) {
 	js, _ := appendJSON(nil, version.Info(), true) // cannot fail
+	w.Header().Set("Skiff-Version", version.Skiff) // the body has only upstream's fields
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(js)
 }

@@ -61,7 +61,7 @@ func inBrowser(t testing.TB, h *host.Host, program string) *exec.Cmd {
 		t.Fatalf("compile the browser tests: %v\n%s", err, out)
 	}
 	cmd := h.Command(t.Context(), "node", "--enable-source-maps", filepath.Join(root, "server/dashboard/web/out", program))
-	cmd.Env = append(cmd.Env, "CHROMIUM="+chromium, "SERVER="+h.URL(), "BINARY="+h.Binary, "ADMIN="+h.Kubeconfig, "PICTURES="+os.Getenv("SKIFF_PICTURES"))
+	cmd.Env = append(cmd.Env, "CHROMIUM="+chromium, "SERVER="+h.URL(), "BINARY="+h.Binary, "ADMIN="+h.Kubeconfig, "DATA="+h.DataDir, "PICTURES="+os.Getenv("SKIFF_PICTURES"))
 	return cmd
 }
 

@@ -1,6 +1,6 @@
 import axe from "axe-core";
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { after, afterEach, describe, it } from "node:test";
 import { env, kubectl, launch, signInAsAdmin } from "./browser";
 
@@ -88,6 +88,7 @@ describe("the dashboard", () => {
       await look(path);
     }
     await see("Leader");
+    await see(/Skiff v.*, Kubernetes v1/);
     await press("Download a backup");
     await Promise.all([page.waitForEvent("download"), confirm("Download a backup")]);
   });
@@ -200,6 +201,19 @@ describe("the dashboard", () => {
       await look(`phone-${path.split("/").pop()}`);
     }
     await page.setViewportSize({ width: 1280, height: 800 });
+  });
+
+  it("shows charts and manifests that fail", async () => {
+    await go("");
+    const chart = "{apiVersion: helm.cattle.io/v1, kind: HelmChart, metadata: {name: shop}, spec: {chartContent: AAAA}}";
+    writeFileSync(`${env.DATA}/manifests/shop.yaml`, `---\n${chart}`);
+    writeFileSync(`${env.DATA}/manifests/typo.yaml`, "apiVersion: v1");
+    await see("The manifest typo.yaml cannot be applied.");
+    await see("not a valid chart");
+    rmSync(`${env.DATA}/manifests/typo.yaml`);
+    await page.getByText("typo.yaml cannot").waitFor({ state: "detached" });
+    await page.locator(".finding").getByRole("link", { name: "shop" }).click();
+    await page.getByRole("heading", { name: "shop" }).waitFor();
     await press("Sign out");
   });
 

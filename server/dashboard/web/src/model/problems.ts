@@ -89,7 +89,12 @@ function diagnoseClaim(claim: Obj, warning: string | undefined): Finding | undef
   return claim.status?.phase === "Pending" && warning ? { tone: "warn", ...t.problems.claimPending, detail: warning } : undefined;
 }
 
-/** Returns the problem of one object of a built-in kind. */
+function diagnoseUpgrade({ status }: Obj): Finding | undefined {
+  if (status?.phase === "Failed") return { tone: "bad", ...t.problems.upgradeFailed, detail: status.message };
+  return status?.phase === "Blocked" ? { tone: "warn", ...t.problems.upgradeBlocked, detail: status.message } : undefined;
+}
+
+/** Returns the problem of one object. */
 export function diagnose(kind: string, o: Obj, warning: string | undefined, now: number): Finding | undefined {
   switch (kind) {
     case "Pod":
@@ -112,6 +117,10 @@ export function diagnose(kind: string, o: Obj, warning: string | undefined, now:
       return holds(o, "Failed")
         ? { tone: "bad", ...t.problems.jobFailed, detail: condition(o, "Failed").message, logs: true }
         : undefined;
+    case "HelmChart":
+      return holds(o, "Failed") ? { tone: "bad", ...t.problems.chartFailed, detail: condition(o, "Failed").message } : undefined;
+    case "Upgrade":
+      return diagnoseUpgrade(o);
     case "Service":
       const waits = o.spec.type === "LoadBalancer" && !o.status?.loadBalancer?.ingress?.length;
       return waits && overdue(o.metadata.creationTimestamp, now)
@@ -161,6 +170,20 @@ export function brokenIngresses(ingresses: Obj[], services: Obj[]): Problem[] {
     const about = { apiVersion: "networking.k8s.io/v1", kind: "Ingress", name, namespace };
     return missing.map((service): Problem => ({ tone: "warn", ...t.problems.noService(service), about }));
   });
+}
+
+/** Finds the ConfigMap in which the leader lists the files that it cannot apply. */
+export const manifestQuery = { namespace: "kube-system", fieldSelector: "metadata.name=skiff-manifest-problems" };
+
+export function brokenManifests(configMaps: Obj[]): Problem[] {
+  return configMaps.flatMap(({ data, metadata: { name, namespace } }) =>
+    [...String(data?.problems).matchAll(/^(.*?): (.*)$/gm)].map(([, file, detail]): Problem => ({
+      tone: "bad",
+      ...t.problems.manifest(file),
+      detail,
+      about: { apiVersion: "v1", kind: "ConfigMap", name, namespace },
+    })),
+  );
 }
 
 /** Drops the jobs of a CronJob that have been followed by another. */

@@ -154,6 +154,10 @@ export const en = {
     ),
     claimPending: problem("The claim has no volume.", "Check its storage class and its size."),
     claimLost: problem("The volume of this claim is gone.", "Restore the volume, or create the claim again."),
+    chartFailed: problem("The Helm chart has failed.", "Correct it or its values; Skiff then tries again."),
+    upgradeFailed: problem("The upgrade has failed.", "Run skiff upgrade on a server for the details."),
+    upgradeBlocked: problem("The upgrade is waiting for a node.", "It continues by itself when it can."),
+    manifest: (file: string) => problem(`The manifest ${file} cannot be applied.`, "Correct the file on the leader."),
     nodeSilent: problem("The node has stopped reporting.", "Check its power and its network, and run skiff status on it."),
     nodeNotReady: problem("The node cannot run pods.", "Run skiff status on it."),
     MemoryPressure: problem("The node is running out of memory, and evicts pods.", "Set limits, or move some pods elsewhere."),
@@ -301,6 +305,7 @@ export const en = {
     changedAgain: "The object has just been changed, so nothing was applied. Check the new difference, and apply it again.",
   },
   cluster: {
+    versions: (skiff: string, kubernetes: string) => `Skiff ${skiff}, Kubernetes ${kubernetes}`,
     servers: "Servers",
     answers: "Answers",
     silent: "Does not answer",

@@ -3,6 +3,7 @@ import { request, usePolled } from "../api/client";
 import { bytes, dateTime, duration } from "../model/format";
 import type { State } from "../model/state";
 import { now } from "../settings";
+import { useLoaded } from "../store";
 import { t } from "../text";
 import { Action } from "../ui/dialog";
 import { download } from "../ui/download";
@@ -22,8 +23,13 @@ function useOwn(path: string, period?: number) {
   return { value, nothing };
 }
 
+async function readVersion() {
+  const response = await request("/version");
+  return t.cluster.versions(response.headers.get("Skiff-Version") ?? "", (await response.json()).gitVersion);
+}
+
 export function Cluster() {
-  const version = usePolled("/version", 60_000).value?.gitVersion;
+  const version = useLoaded("version", readVersion, 60_000).value;
   return (
     <>
       <Heading title={t.sections.cluster} above={version} />

@@ -4,6 +4,7 @@ import { type Plan, planCreate, planEdit } from "../api/edit";
 import { codeOf } from "../api/http";
 import { apiVersionOf, objectPath } from "../api/resources";
 import type { Obj, Resource } from "../api/types";
+import { shorten } from "../model/format";
 import { editable, equal } from "../model/merge";
 import { toYAML } from "../model/yaml";
 import { href, objectHref } from "../route";
@@ -130,7 +131,7 @@ function Editor({ id, base, initial, readOnly = false, plan, done }: Props) {
                 .join(" · ")}
             </p>
           )}
-          <p class="help">{help?.field?.description?.slice(0, 900) ?? t.editor.hint}</p>
+          <p class="help">{shorten(help?.field?.description ?? t.editor.hint, 900)}</p>
         </Card>
       </div>
       {planned && (

@@ -1,8 +1,8 @@
 import { useMemo, useState } from "preact/hooks";
-import { apiVersionOf, known } from "../api/resources";
+import { apiVersionOf, custom, known } from "../api/resources";
 import { useList } from "../api/watch";
-import { bytes, cores, count, sum } from "../model/format";
-import { brokenIngresses, type Finding, type Problem, problemsOf } from "../model/problems";
+import { bytes, cores, count, shorten, sum } from "../model/format";
+import { brokenIngresses, brokenManifests, type Finding, manifestQuery, type Problem, problemsOf } from "../model/problems";
 import { hasEnded, holds, requested } from "../model/state";
 import { href, listHref } from "../route";
 import { clock, namespace } from "../settings";
@@ -22,6 +22,8 @@ const checked = [
   known.daemonSets,
   known.jobs,
   known.claims,
+  custom.charts,
+  custom.upgrades,
   known.services,
 ];
 
@@ -41,7 +43,11 @@ export function Overview() {
       ),
     [...lists, events, time],
   );
-  const problems = ofObjects.concat(services.loaded && !services.error ? brokenIngresses(ingresses.items, services.items) : []);
+  const manifests = useList(query.namespace ? undefined : known.configMaps, manifestQuery);
+  const problems = ofObjects.concat(
+    brokenManifests(manifests.items),
+    services.loaded && !services.error ? brokenIngresses(ingresses.items, services.items) : [],
+  );
   const usage = useNodeUsage();
   const active = pods.items.filter((p) => !hasEnded(p));
   const placed = active.filter((p) => p.spec.nodeName);
@@ -147,7 +153,7 @@ export const Explanation = ({ finding, children }: Parent & { finding: Finding }
       <p>
         <strong>{finding.what}</strong> {finding.advice}
       </p>
-      {finding.detail && <p class="detail">{finding.detail.slice(0, 400)}</p>}
+      {finding.detail && <p class="detail">{shorten(finding.detail, 400)}</p>}
     </div>
   </div>
 );

@@ -3,7 +3,7 @@ import { fromBase64 } from "../api/http";
 import { idOf, known } from "../api/resources";
 import type { Obj, Resource } from "../api/types";
 import { type List, useList } from "../api/watch";
-import { bytes, quantity } from "../model/format";
+import { bytes, quantity, shorten } from "../model/format";
 import { diagnose, diagnosePod, warningsOf } from "../model/problems";
 import { containersOf, containerState, hasEnded, ownerOf, podState, restartsOf } from "../model/state";
 import { clock } from "../settings";
@@ -35,7 +35,7 @@ const plainFields = (o: unknown): Fact[] =>
   Object.entries(o ?? {})
     .filter(([, v]) => typeof v !== "object")
     .slice(0, 12)
-    .map(([k, v]) => [k, String(v).slice(0, 300)]);
+    .map(([k, v]) => [k, shorten(String(v), 300)]);
 
 function factsOf(kind: string, o: Obj): Fact[] {
   const { spec = {}, status = {} } = o;
