@@ -115,4 +115,7 @@ func TestUnusedMethodsAreLeftOut(t *testing.T) {
 			t.Errorf("%s looks up methods by name, reached from %s", bytes.Fields(to)[0], from)
 		}
 	}
+	if bytes.Contains(graph, []byte("k8s.io/api/core/v1.Volume.SwaggerDoc\n")) {
+		t.Error("something calls SwaggerDoc through an interface, which keeps the documentation of all types in the executable and in memory")
+	}
 }

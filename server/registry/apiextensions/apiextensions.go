@@ -52,7 +52,7 @@ func CustomResourceDefinitions() *registry.Resource {
 			table.Name(),
 			table.String("Scope", "Cluster/Namespaced"),
 			table.String("Versions", "Served versions"),
-			{Name: "Created At", Type: "date", Description: table.Doc(metav1.ObjectMeta{}, "creationTimestamp")},
+			{Name: "Created At", Type: "date", Description: metav1.ObjectMeta{}.SwaggerDoc()["creationTimestamp"]},
 			table.Wide("Group", "API group"),
 			table.Wide("Kind", "CustomResource kind"),
 			table.Wide("ShortNames", "Short names"),

@@ -29,7 +29,7 @@ func ControllerRevisions() *registry.Resource {
 		Columns: []table.Column{
 			table.Name(),
 			table.String("Controller", "Controller of the object"),
-			table.String("Revision", table.Doc(appsv1.ControllerRevision{}, "revision")),
+			table.String("Revision", appsv1.ControllerRevision{}.SwaggerDoc()["revision"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(r *appsv1.ControllerRevision) []any {

@@ -119,14 +119,14 @@ func daemonSetWarnings(_ context.Context, obj, old registry.Object) []string {
 func daemonSetColumns() []table.Column {
 	return append([]table.Column{
 		table.Name(),
-		table.Integer("Desired", table.Doc(appsv1.DaemonSetStatus{}, "desiredNumberScheduled")),
-		table.Integer("Current", table.Doc(appsv1.DaemonSetStatus{}, "currentNumberScheduled")),
-		table.Integer("Ready", table.Doc(appsv1.DaemonSetStatus{}, "numberReady")),
-		table.Integer("Up-to-date", table.Doc(appsv1.DaemonSetStatus{}, "updatedNumberScheduled")),
-		table.Integer("Available", table.Doc(appsv1.DaemonSetStatus{}, "numberAvailable")),
-		table.String("Node Selector", table.Doc(corev1.PodSpec{}, "nodeSelector")),
+		table.Integer("Desired", appsv1.DaemonSetStatus{}.SwaggerDoc()["desiredNumberScheduled"]),
+		table.Integer("Current", appsv1.DaemonSetStatus{}.SwaggerDoc()["currentNumberScheduled"]),
+		table.Integer("Ready", appsv1.DaemonSetStatus{}.SwaggerDoc()["numberReady"]),
+		table.Integer("Up-to-date", appsv1.DaemonSetStatus{}.SwaggerDoc()["updatedNumberScheduled"]),
+		table.Integer("Available", appsv1.DaemonSetStatus{}.SwaggerDoc()["numberAvailable"]),
+		table.String("Node Selector", corev1.PodSpec{}.SwaggerDoc()["nodeSelector"]),
 		table.Age(),
-	}, append(table.ContainersWide(), table.Wide("Selector", table.Doc(appsv1.DaemonSetSpec{}, "selector")))...)
+	}, append(table.ContainersWide(), table.Wide("Selector", appsv1.DaemonSetSpec{}.SwaggerDoc()["selector"]))...)
 }
 
 func daemonSetCells(d *appsv1.DaemonSet) []any {

@@ -97,10 +97,10 @@ func deploymentColumns() []table.Column {
 	return append([]table.Column{
 		table.Name(),
 		table.String("Ready", "Number of the pod with ready state"),
-		table.String("Up-to-date", table.Doc(appsv1.DeploymentStatus{}, "updatedReplicas")),
-		table.String("Available", table.Doc(appsv1.DeploymentStatus{}, "availableReplicas")),
+		table.String("Up-to-date", appsv1.DeploymentStatus{}.SwaggerDoc()["updatedReplicas"]),
+		table.String("Available", appsv1.DeploymentStatus{}.SwaggerDoc()["availableReplicas"]),
 		table.Age(),
-	}, append(table.ContainersWide(), table.Wide("Selector", table.Doc(appsv1.DeploymentSpec{}, "selector")))...)
+	}, append(table.ContainersWide(), table.Wide("Selector", appsv1.DeploymentSpec{}.SwaggerDoc()["selector"]))...)
 }
 
 func deploymentCells(d *appsv1.Deployment) []any {

@@ -106,11 +106,11 @@ func validateReplicaSetStatusUpdate(_ context.Context, r, _ *appsv1.ReplicaSet) 
 func replicaSetColumns() []table.Column {
 	return append([]table.Column{
 		table.Name(),
-		table.Integer("Desired", table.Doc(appsv1.ReplicaSetSpec{}, "replicas")),
-		table.Integer("Current", table.Doc(appsv1.ReplicaSetStatus{}, "replicas")),
-		table.Integer("Ready", table.Doc(appsv1.ReplicaSetStatus{}, "readyReplicas")),
+		table.Integer("Desired", appsv1.ReplicaSetSpec{}.SwaggerDoc()["replicas"]),
+		table.Integer("Current", appsv1.ReplicaSetStatus{}.SwaggerDoc()["replicas"]),
+		table.Integer("Ready", appsv1.ReplicaSetStatus{}.SwaggerDoc()["readyReplicas"]),
 		table.Age(),
-	}, append(table.ContainersWide(), table.Wide("Selector", table.Doc(appsv1.ReplicaSetSpec{}, "selector")))...)
+	}, append(table.ContainersWide(), table.Wide("Selector", appsv1.ReplicaSetSpec{}.SwaggerDoc()["selector"]))...)
 }
 
 func replicaSetCells(r *appsv1.ReplicaSet) []any {

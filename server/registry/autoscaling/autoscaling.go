@@ -50,11 +50,11 @@ func HorizontalPodAutoscalers() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("Reference", table.Doc(autoscalingv2.HorizontalPodAutoscalerSpec{}, "scaleTargetRef")),
-			table.String("Targets", table.Doc(autoscalingv2.HorizontalPodAutoscalerSpec{}, "metrics")),
-			table.String("MinPods", table.Doc(autoscalingv2.HorizontalPodAutoscalerSpec{}, "minReplicas")),
-			table.String("MaxPods", table.Doc(autoscalingv2.HorizontalPodAutoscalerSpec{}, "maxReplicas")),
-			table.String("Replicas", table.Doc(autoscalingv2.HorizontalPodAutoscalerStatus{}, "currentReplicas")),
+			table.String("Reference", autoscalingv2.HorizontalPodAutoscalerSpec{}.SwaggerDoc()["scaleTargetRef"]),
+			table.String("Targets", autoscalingv2.HorizontalPodAutoscalerSpec{}.SwaggerDoc()["metrics"]),
+			table.String("MinPods", autoscalingv2.HorizontalPodAutoscalerSpec{}.SwaggerDoc()["minReplicas"]),
+			table.String("MaxPods", autoscalingv2.HorizontalPodAutoscalerSpec{}.SwaggerDoc()["maxReplicas"]),
+			table.String("Replicas", autoscalingv2.HorizontalPodAutoscalerStatus{}.SwaggerDoc()["currentReplicas"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(h *hpa) []any {

@@ -79,13 +79,13 @@ func cronJobWarnings(_ context.Context, obj, old registry.Object) []string {
 func cronJobColumns() []table.Column {
 	return append([]table.Column{
 		table.Name(),
-		table.String("Schedule", table.Doc(batchv1.CronJobSpec{}, "schedule")),
-		table.String("Timezone", table.Doc(batchv1.CronJobSpec{}, "timeZone")),
-		table.Boolean("Suspend", table.Doc(batchv1.CronJobSpec{}, "suspend")),
-		table.Integer("Active", table.Doc(batchv1.CronJobStatus{}, "active")),
-		table.String("Last Schedule", table.Doc(batchv1.CronJobStatus{}, "lastScheduleTime")),
+		table.String("Schedule", batchv1.CronJobSpec{}.SwaggerDoc()["schedule"]),
+		table.String("Timezone", batchv1.CronJobSpec{}.SwaggerDoc()["timeZone"]),
+		table.Boolean("Suspend", batchv1.CronJobSpec{}.SwaggerDoc()["suspend"]),
+		table.Integer("Active", batchv1.CronJobStatus{}.SwaggerDoc()["active"]),
+		table.String("Last Schedule", batchv1.CronJobStatus{}.SwaggerDoc()["lastScheduleTime"]),
 		table.Age(),
-	}, append(table.ContainersWide(), table.Wide("Selector", table.Doc(batchv1.JobSpec{}, "selector")))...)
+	}, append(table.ContainersWide(), table.Wide("Selector", batchv1.JobSpec{}.SwaggerDoc()["selector"]))...)
 }
 
 func cronJobCells(c *batchv1.CronJob) []any {

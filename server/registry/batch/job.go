@@ -191,10 +191,10 @@ func jobColumns() []table.Column {
 	return append([]table.Column{
 		table.Name(),
 		table.String("Status", "Status of the job."),
-		table.String("Completions", table.Doc(batchv1.JobStatus{}, "succeeded")),
+		table.String("Completions", batchv1.JobStatus{}.SwaggerDoc()["succeeded"]),
 		table.String("Duration", "Time required to complete the job."),
 		table.Age(),
-	}, append(table.ContainersWide(), table.Wide("Selector", table.Doc(batchv1.JobSpec{}, "selector")))...)
+	}, append(table.ContainersWide(), table.Wide("Selector", batchv1.JobSpec{}.SwaggerDoc()["selector"]))...)
 }
 
 func jobCells(j *batchv1.Job) []any {

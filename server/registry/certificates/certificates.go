@@ -67,10 +67,10 @@ func CertificateSigningRequests(d Deps) *registry.Resource {
 		Columns: []table.Column{
 			table.Name(),
 			table.Age(),
-			table.String("SignerName", table.Doc(certificatesv1.CertificateSigningRequestSpec{}, "signerName")),
-			table.String("Requestor", table.Doc(certificatesv1.CertificateSigningRequestSpec{}, "request")),
-			table.String("RequestedDuration", table.Doc(certificatesv1.CertificateSigningRequestSpec{}, "expirationSeconds")),
-			table.String("Condition", table.Doc(certificatesv1.CertificateSigningRequestStatus{}, "conditions")),
+			table.String("SignerName", certificatesv1.CertificateSigningRequestSpec{}.SwaggerDoc()["signerName"]),
+			table.String("Requestor", certificatesv1.CertificateSigningRequestSpec{}.SwaggerDoc()["request"]),
+			table.String("RequestedDuration", certificatesv1.CertificateSigningRequestSpec{}.SwaggerDoc()["expirationSeconds"]),
+			table.String("Condition", certificatesv1.CertificateSigningRequestStatus{}.SwaggerDoc()["conditions"]),
 		},
 		Cells: registry.Cells(csrCells),
 		Subresources: []registry.Subresource{
@@ -205,7 +205,7 @@ func ClusterTrustBundles() *registry.Resource {
 		FieldNames: []string{"spec.signerName"},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("SignerName", table.Doc(certificatesv1.ClusterTrustBundleSpec{}, "signerName")),
+			table.String("SignerName", certificatesv1.ClusterTrustBundleSpec{}.SwaggerDoc()["signerName"]),
 		},
 		Cells: registry.Cells(func(b *bundle) []any {
 			signer := "<none>"
@@ -245,12 +245,12 @@ func PodCertificateRequests(d Deps) *registry.Resource {
 		FieldNames: []string{"spec.signerName", "spec.podName", "spec.nodeName"},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("PodName", table.Doc(spec, "podName")),
-			table.String("ServiceAccountName", table.Doc(spec, "serviceAccountName")),
-			table.String("NodeName", table.Doc(spec, "nodeName")),
-			table.String("SignerName", table.Doc(spec, "signerName")),
+			table.String("PodName", spec.SwaggerDoc()["podName"]),
+			table.String("ServiceAccountName", spec.SwaggerDoc()["serviceAccountName"]),
+			table.String("NodeName", spec.SwaggerDoc()["nodeName"]),
+			table.String("SignerName", spec.SwaggerDoc()["signerName"]),
 			table.String("State", "Is the request Pending, Issued, Denied, or Failed?"),
-			table.String("UnverifiedUserAnnotations", table.Doc(spec, "unverifiedUserAnnotations")),
+			table.String("UnverifiedUserAnnotations", spec.SwaggerDoc()["unverifiedUserAnnotations"]),
 		},
 		Cells: registry.Cells(func(p *pcr) []any {
 			return []any{

@@ -48,9 +48,9 @@ func LeaseCandidates() *registry.Resource {
 		},
 		Columns: []metav1.TableColumnDefinition{
 			table.Name(),
-			table.String("LeaseName", table.Doc(spec, "leaseName")),
-			table.String("BinaryVersion", table.Doc(spec, "binaryVersion")),
-			table.String("EmulationVersion", table.Doc(spec, "emulationVersion")),
+			table.String("LeaseName", spec.SwaggerDoc()["leaseName"]),
+			table.String("BinaryVersion", spec.SwaggerDoc()["binaryVersion"]),
+			table.String("EmulationVersion", spec.SwaggerDoc()["emulationVersion"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(c *candidate) []any {

@@ -35,7 +35,7 @@ func Leases(coordinated bool) *registry.Resource {
 		Volatile: renewal,
 		Columns: []table.Column{
 			table.Name(),
-			table.String("Holder", table.Doc(coordinationv1.LeaseSpec{}, "holderIdentity")),
+			table.String("Holder", coordinationv1.LeaseSpec{}.SwaggerDoc()["holderIdentity"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(l *coordinationv1.Lease) []any {

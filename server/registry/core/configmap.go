@@ -43,7 +43,7 @@ func configMaps() *registry.Resource {
 		}
 		return append(errs, validateConfigMap(c)...)
 	})
-	r.Columns = []table.Column{table.Name(), table.String("Data", table.Doc(corev1.ConfigMap{}, "data")), table.Age()}
+	r.Columns = []table.Column{table.Name(), table.String("Data", corev1.ConfigMap{}.SwaggerDoc()["data"]), table.Age()}
 	r.Cells = registry.Cells(func(c *corev1.ConfigMap) []any {
 		return []any{c.Name, int64(len(c.Data) + len(c.BinaryData)), table.Since(c.CreationTimestamp)}
 	})

@@ -43,7 +43,7 @@ func endpoints() *registry.Resource {
 		return errs
 	})
 	r.Strategy.Warnings = endpointsWarnings
-	r.Columns = []table.Column{table.Name(), table.String("Endpoints", table.Doc(corev1.Endpoints{}, "subsets")), table.Age()}
+	r.Columns = []table.Column{table.Name(), table.String("Endpoints", corev1.Endpoints{}.SwaggerDoc()["subsets"]), table.Age()}
 	r.Cells = registry.Cells(func(e *corev1.Endpoints) []any {
 		return []any{e.Name, formatEndpoints(e), table.Since(e.CreationTimestamp)}
 	})

@@ -199,7 +199,7 @@ func validateSeries(s *corev1.EventSeries) field.ErrorList {
 
 // EventColumns returns the table columns for events of both groups.
 func EventColumns() []table.Column {
-	doc := func(name string) string { return table.Doc(corev1.Event{}, name) }
+	doc := func(name string) string { return corev1.Event{}.SwaggerDoc()[name] }
 	name := table.Name()
 	name.Priority = 1
 	return []table.Column{
@@ -207,7 +207,7 @@ func EventColumns() []table.Column {
 		table.String("Type", doc("type")),
 		table.String("Reason", doc("reason")),
 		table.String("Object", doc("involvedObject")),
-		table.Wide("Subobject", table.Doc(corev1.ObjectReference{}, "fieldPath")),
+		table.Wide("Subobject", corev1.ObjectReference{}.SwaggerDoc()["fieldPath"]),
 		table.Wide("Source", doc("source")),
 		table.String("Message", doc("message")),
 		table.Wide("First Seen", doc("firstTimestamp")),

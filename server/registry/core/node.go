@@ -123,18 +123,18 @@ func nodeWarnings(_ context.Context, obj, _ registry.Object) []string {
 }
 
 func nodeColumns() []table.Column {
-	info, addresses := corev1.NodeSystemInfo{}, table.Doc(corev1.NodeStatus{}, "addresses")
+	info, addresses := corev1.NodeSystemInfo{}, corev1.NodeStatus{}.SwaggerDoc()["addresses"]
 	return []table.Column{
 		table.Name(),
 		table.String("Status", "The status of the node"),
 		table.String("Roles", "The roles of the node"),
 		table.Age(),
-		table.String("Version", table.Doc(info, "kubeletVersion")),
+		table.String("Version", info.SwaggerDoc()["kubeletVersion"]),
 		table.Wide("Internal-IP", addresses),
 		table.Wide("External-IP", addresses),
-		table.Wide("OS-Image", table.Doc(info, "osImage")),
-		table.Wide("Kernel-Version", table.Doc(info, "kernelVersion")),
-		table.Wide("Container-Runtime", table.Doc(info, "containerRuntimeVersion")),
+		table.Wide("OS-Image", info.SwaggerDoc()["osImage"]),
+		table.Wide("Kernel-Version", info.SwaggerDoc()["kernelVersion"]),
+		table.Wide("Container-Runtime", info.SwaggerDoc()["containerRuntimeVersion"]),
 	}
 }
 

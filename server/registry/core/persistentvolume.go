@@ -193,16 +193,16 @@ func volumeColumns() []table.Column {
 	spec, status := corev1.PersistentVolumeSpec{}, corev1.PersistentVolumeStatus{}
 	return []table.Column{
 		table.Name(),
-		table.String("Capacity", table.Doc(spec, "capacity")),
-		table.String("Access Modes", table.Doc(spec, "accessModes")),
-		table.String("Reclaim Policy", table.Doc(spec, "persistentVolumeReclaimPolicy")),
-		table.String("Status", table.Doc(status, "phase")),
-		table.String("Claim", table.Doc(spec, "claimRef")),
+		table.String("Capacity", spec.SwaggerDoc()["capacity"]),
+		table.String("Access Modes", spec.SwaggerDoc()["accessModes"]),
+		table.String("Reclaim Policy", spec.SwaggerDoc()["persistentVolumeReclaimPolicy"]),
+		table.String("Status", status.SwaggerDoc()["phase"]),
+		table.String("Claim", spec.SwaggerDoc()["claimRef"]),
 		table.String("StorageClass", "StorageClass of the pv"),
 		table.String("VolumeAttributesClass", "VolumeAttributesClass of the pv"),
-		table.String("Reason", table.Doc(status, "reason")),
+		table.String("Reason", status.SwaggerDoc()["reason"]),
 		table.Age(),
-		table.Wide("VolumeMode", table.Doc(spec, "volumeMode")),
+		table.Wide("VolumeMode", spec.SwaggerDoc()["volumeMode"]),
 	}
 }
 

@@ -246,14 +246,14 @@ func claimColumns() []table.Column {
 	spec, status := corev1.PersistentVolumeClaimSpec{}, corev1.PersistentVolumeClaimStatus{}
 	return []table.Column{
 		table.Name(),
-		table.String("Status", table.Doc(status, "phase")),
-		table.String("Volume", table.Doc(spec, "volumeName")),
-		table.String("Capacity", table.Doc(status, "capacity")),
-		table.String("Access Modes", table.Doc(status, "accessModes")),
+		table.String("Status", status.SwaggerDoc()["phase"]),
+		table.String("Volume", spec.SwaggerDoc()["volumeName"]),
+		table.String("Capacity", status.SwaggerDoc()["capacity"]),
+		table.String("Access Modes", status.SwaggerDoc()["accessModes"]),
 		table.String("StorageClass", "StorageClass of the pvc"),
 		table.String("VolumeAttributesClass", "VolumeAttributesClass of the pvc"),
 		table.Age(),
-		table.Wide("VolumeMode", table.Doc(spec, "volumeMode")),
+		table.Wide("VolumeMode", spec.SwaggerDoc()["volumeMode"]),
 	}
 }
 

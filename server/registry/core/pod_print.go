@@ -22,10 +22,10 @@ func podColumns() []table.Column {
 		table.String("Status", "The aggregate status of the containers in this pod."),
 		table.String("Restarts", "The number of times the containers in this pod have been restarted and when the last container in this pod has restarted."),
 		table.Age(),
-		table.Wide("IP", table.Doc(status, "podIP")),
-		table.Wide("Node", table.Doc(spec, "nodeName")),
-		table.Wide("Nominated Node", table.Doc(status, "nominatedNodeName")),
-		table.Wide("Readiness Gates", table.Doc(spec, "readinessGates")),
+		table.Wide("IP", status.SwaggerDoc()["podIP"]),
+		table.Wide("Node", spec.SwaggerDoc()["nodeName"]),
+		table.Wide("Nominated Node", status.SwaggerDoc()["nominatedNodeName"]),
+		table.Wide("Readiness Gates", spec.SwaggerDoc()["readinessGates"]),
 	}
 }
 

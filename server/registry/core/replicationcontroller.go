@@ -172,13 +172,13 @@ func controllerColumns() []table.Column {
 	spec, status := corev1.ReplicationControllerSpec{}, corev1.ReplicationControllerStatus{}
 	columns := []table.Column{
 		table.Name(),
-		table.Integer("Desired", table.Doc(spec, "replicas")),
-		table.Integer("Current", table.Doc(status, "replicas")),
-		table.Integer("Ready", table.Doc(status, "readyReplicas")),
+		table.Integer("Desired", spec.SwaggerDoc()["replicas"]),
+		table.Integer("Current", status.SwaggerDoc()["replicas"]),
+		table.Integer("Ready", status.SwaggerDoc()["readyReplicas"]),
 		table.Age(),
 	}
 	columns = append(columns, table.ContainersWide()...)
-	return append(columns, table.Wide("Selector", table.Doc(spec, "selector")))
+	return append(columns, table.Wide("Selector", spec.SwaggerDoc()["selector"]))
 }
 
 func controllerCells(c *corev1.ReplicationController) []any {

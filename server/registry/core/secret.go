@@ -51,8 +51,8 @@ func secrets() *registry.Resource {
 	}
 	r.Columns = []table.Column{
 		table.Name(),
-		table.String("Type", table.Doc(corev1.Secret{}, "type")),
-		table.String("Data", table.Doc(corev1.Secret{}, "data")),
+		table.String("Type", corev1.Secret{}.SwaggerDoc()["type"]),
+		table.String("Data", corev1.Secret{}.SwaggerDoc()["data"]),
 		table.Age(),
 	}
 	r.Cells = registry.Cells(func(s *corev1.Secret) []any {

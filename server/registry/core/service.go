@@ -190,7 +190,7 @@ func serviceWarnings(s *corev1.Service) []string {
 }
 
 func serviceColumns() []table.Column {
-	doc := func(name string) string { return table.Doc(corev1.ServiceSpec{}, name) }
+	doc := func(name string) string { return corev1.ServiceSpec{}.SwaggerDoc()[name] }
 	return []table.Column{
 		table.Name(),
 		table.String("Type", doc("type")),

@@ -49,9 +49,9 @@ func EndpointSlices() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("AddressType", table.Doc(discoveryv1.EndpointSlice{}, "addressType")),
-			table.String("Ports", table.Doc(discoveryv1.EndpointSlice{}, "ports")),
-			table.String("Endpoints", table.Doc(discoveryv1.EndpointSlice{}, "endpoints")),
+			table.String("AddressType", discoveryv1.EndpointSlice{}.SwaggerDoc()["addressType"]),
+			table.String("Ports", discoveryv1.EndpointSlice{}.SwaggerDoc()["ports"]),
+			table.String("Endpoints", discoveryv1.EndpointSlice{}.SwaggerDoc()["endpoints"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(s *discoveryv1.EndpointSlice) []any {

@@ -42,7 +42,7 @@ func NetworkPolicies() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("Pod-Selector", table.Doc(networkingv1.NetworkPolicySpec{}, "podSelector")),
+			table.String("Pod-Selector", networkingv1.NetworkPolicySpec{}.SwaggerDoc()["podSelector"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(p *networkingv1.NetworkPolicy) []any {
@@ -247,7 +247,7 @@ func ServiceCIDRs() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("CIDRs", table.Doc(networkingv1.ServiceCIDRSpec{}, "cidrs")),
+			table.String("CIDRs", networkingv1.ServiceCIDRSpec{}.SwaggerDoc()["cidrs"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(c *networkingv1.ServiceCIDR) []any {
@@ -278,7 +278,7 @@ func IPAddresses() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("ParentRef", table.Doc(networkingv1.IPAddressSpec{}, "parentRef")),
+			table.String("ParentRef", networkingv1.IPAddressSpec{}.SwaggerDoc()["parentRef"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(a *networkingv1.IPAddress) []any {

@@ -40,7 +40,7 @@ func RuntimeClasses() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("Handler", table.Doc(nodev1.RuntimeClass{}, "handler")),
+			table.String("Handler", nodev1.RuntimeClass{}.SwaggerDoc()["handler"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(c *nodev1.RuntimeClass) []any {

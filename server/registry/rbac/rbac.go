@@ -90,7 +90,7 @@ func RoleBindings(d Deps) *registry.Resource {
 			CreateOnUpdate:           true,
 			AllowUnconditionalUpdate: true,
 		},
-		Columns: bindingColumns("roleBinding", table.Doc(rbacv1.RoleBinding{}, "roleRef")),
+		Columns: bindingColumns("roleBinding", rbacv1.RoleBinding{}.SwaggerDoc()["roleRef"]),
 		Cells: registry.Cells(func(b *rbacv1.RoleBinding) []any {
 			return append([]any{b.Name, refName(&b.RoleRef), table.Since(b.CreationTimestamp)}, subjectCells(b.Subjects)...)
 		}),
@@ -111,7 +111,7 @@ func ClusterRoleBindings(d Deps) *registry.Resource {
 			CreateOnUpdate:           true,
 			AllowUnconditionalUpdate: true,
 		},
-		Columns: bindingColumns("clusterRoleBinding", table.Doc(rbacv1.ClusterRoleBinding{}, "roleRef")),
+		Columns: bindingColumns("clusterRoleBinding", rbacv1.ClusterRoleBinding{}.SwaggerDoc()["roleRef"]),
 		Cells: registry.Cells(func(b *rbacv1.ClusterRoleBinding) []any {
 			return append([]any{b.Name, refName(&b.RoleRef), table.Since(b.CreationTimestamp)}, subjectCells(b.Subjects)...)
 		}),

@@ -63,10 +63,10 @@ func DeviceTaintRules() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("Key", table.Doc(doc, "key")),
-			table.String("Value", table.Doc(doc, "value")),
-			table.String("Effect", table.Doc(doc, "effect")),
-			table.String("TimeAdded", table.Doc(doc, "timeAdded")),
+			table.String("Key", doc.SwaggerDoc()["key"]),
+			table.String("Value", doc.SwaggerDoc()["value"]),
+			table.String("Effect", doc.SwaggerDoc()["effect"]),
+			table.String("TimeAdded", doc.SwaggerDoc()["timeAdded"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(r *rule) []any {
@@ -184,9 +184,9 @@ func ResourceSlices() *registry.Resource {
 		FieldNames: []string{resourcev1.ResourceSliceSelectorNodeName, resourcev1.ResourceSliceSelectorDriver, resourcev1.ResourceSliceSelectorPoolName},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("Node", table.Doc(resourcev1.ResourceSliceSpec{}, "nodeName")),
-			table.String("Driver", table.Doc(resourcev1.ResourceSliceSpec{}, "driver")),
-			table.String("Pool", table.Doc(resourcev1.ResourcePool{}, "name")),
+			table.String("Node", resourcev1.ResourceSliceSpec{}.SwaggerDoc()["nodeName"]),
+			table.String("Driver", resourcev1.ResourceSliceSpec{}.SwaggerDoc()["driver"]),
+			table.String("Pool", resourcev1.ResourcePool{}.SwaggerDoc()["name"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(s *slice) []any {

@@ -52,10 +52,10 @@ func PriorityClasses() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.Integer("Value", table.Doc(schedulingv1.PriorityClass{}, "value")),
-			table.Boolean("Global-Default", table.Doc(schedulingv1.PriorityClass{}, "globalDefault")),
+			table.Integer("Value", schedulingv1.PriorityClass{}.SwaggerDoc()["value"]),
+			table.Boolean("Global-Default", schedulingv1.PriorityClass{}.SwaggerDoc()["globalDefault"]),
 			table.Age(),
-			table.String("PreemptionPolicy", table.Doc(schedulingv1.PriorityClass{}, "preemptionPolicy")),
+			table.String("PreemptionPolicy", schedulingv1.PriorityClass{}.SwaggerDoc()["preemptionPolicy"]),
 		},
 		Cells: registry.Cells(func(p *schedulingv1.PriorityClass) []any {
 			return []any{p.Name, int64(p.Value), p.GlobalDefault, table.Since(p.CreationTimestamp), string(ptr.Deref(p.PreemptionPolicy, ""))}

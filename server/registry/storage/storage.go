@@ -38,10 +38,10 @@ func StorageClasses() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("Provisioner", table.Doc(storagev1.StorageClass{}, "provisioner")),
-			table.String("ReclaimPolicy", table.Doc(storagev1.StorageClass{}, "reclaimPolicy")),
-			table.String("VolumeBindingMode", table.Doc(storagev1.StorageClass{}, "volumeBindingMode")),
-			table.String("AllowVolumeExpansion", table.Doc(storagev1.StorageClass{}, "allowVolumeExpansion")),
+			table.String("Provisioner", storagev1.StorageClass{}.SwaggerDoc()["provisioner"]),
+			table.String("ReclaimPolicy", storagev1.StorageClass{}.SwaggerDoc()["reclaimPolicy"]),
+			table.String("VolumeBindingMode", storagev1.StorageClass{}.SwaggerDoc()["volumeBindingMode"]),
+			table.String("AllowVolumeExpansion", storagev1.StorageClass{}.SwaggerDoc()["allowVolumeExpansion"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(c *storagev1.StorageClass) []any {
@@ -81,10 +81,10 @@ func VolumeAttachments() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			{Name: "Attacher", Type: "string", Format: "name", Description: table.Doc(storagev1.VolumeAttachmentSpec{}, "attacher")},
-			table.String("PV", table.Doc(storagev1.VolumeAttachmentSource{}, "persistentVolumeName")),
-			table.String("Node", table.Doc(storagev1.VolumeAttachmentSpec{}, "nodeName")),
-			table.Boolean("Attached", table.Doc(storagev1.VolumeAttachmentStatus{}, "attached")),
+			{Name: "Attacher", Type: "string", Format: "name", Description: storagev1.VolumeAttachmentSpec{}.SwaggerDoc()["attacher"]},
+			table.String("PV", storagev1.VolumeAttachmentSource{}.SwaggerDoc()["persistentVolumeName"]),
+			table.String("Node", storagev1.VolumeAttachmentSpec{}.SwaggerDoc()["nodeName"]),
+			table.Boolean("Attached", storagev1.VolumeAttachmentStatus{}.SwaggerDoc()["attached"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(a *storagev1.VolumeAttachment) []any {
@@ -117,7 +117,7 @@ func VolumeAttributesClasses() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.String("DriverName", table.Doc(storagev1.VolumeAttributesClass{}, "driverName")),
+			table.String("DriverName", storagev1.VolumeAttributesClass{}.SwaggerDoc()["driverName"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(func(c *storagev1.VolumeAttributesClass) []any {
@@ -173,12 +173,12 @@ func CSIDrivers() *registry.Resource {
 		},
 		Columns: []table.Column{
 			table.Name(),
-			table.Boolean("AttachRequired", table.Doc(storagev1.CSIDriverSpec{}, "attachRequired")),
-			table.Boolean("PodInfoOnMount", table.Doc(storagev1.CSIDriverSpec{}, "podInfoOnMount")),
-			table.Boolean("StorageCapacity", table.Doc(storagev1.CSIDriverSpec{}, "storageCapacity")),
-			table.String("TokenRequests", table.Doc(storagev1.CSIDriverSpec{}, "tokenRequests")),
-			table.Boolean("RequiresRepublish", table.Doc(storagev1.CSIDriverSpec{}, "requiresRepublish")),
-			table.String("Modes", table.Doc(storagev1.CSIDriverSpec{}, "volumeLifecycleModes")),
+			table.Boolean("AttachRequired", storagev1.CSIDriverSpec{}.SwaggerDoc()["attachRequired"]),
+			table.Boolean("PodInfoOnMount", storagev1.CSIDriverSpec{}.SwaggerDoc()["podInfoOnMount"]),
+			table.Boolean("StorageCapacity", storagev1.CSIDriverSpec{}.SwaggerDoc()["storageCapacity"]),
+			table.String("TokenRequests", storagev1.CSIDriverSpec{}.SwaggerDoc()["tokenRequests"]),
+			table.Boolean("RequiresRepublish", storagev1.CSIDriverSpec{}.SwaggerDoc()["requiresRepublish"]),
+			table.String("Modes", storagev1.CSIDriverSpec{}.SwaggerDoc()["volumeLifecycleModes"]),
 			table.Age(),
 		},
 		Cells: registry.Cells(csiDriverCells),

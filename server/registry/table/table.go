@@ -19,23 +19,14 @@ import (
 // Column is a column definition of a Table.
 type Column = metav1.TableColumnDefinition
 
-// documented is implemented by API types with documentation for their fields.
-type documented interface {
-	SwaggerDoc() map[string]string
-}
-
-// Doc returns the documentation of an API type's field by its JSON name. Columns that show a field
-// use it as their description.
-func Doc(o documented, field string) string { return o.SwaggerDoc()[field] }
-
 // Name returns the column for the object's name.
 func Name() Column {
-	return Column{Name: "Name", Type: "string", Format: "name", Description: Doc(metav1.ObjectMeta{}, "name")}
+	return Column{Name: "Name", Type: "string", Format: "name", Description: metav1.ObjectMeta{}.SwaggerDoc()["name"]}
 }
 
 // Age returns the column for the time since the object was created.
 func Age() Column {
-	return String("Age", Doc(metav1.ObjectMeta{}, "creationTimestamp"))
+	return String("Age", metav1.ObjectMeta{}.SwaggerDoc()["creationTimestamp"])
 }
 
 // String returns a column for strings.
