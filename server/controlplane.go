@@ -147,6 +147,7 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 		bootstrapUser: as("system:apiserver", user.SystemPrivilegedGroup),
 		infoChanged:   addrs.Subscribe(), endpointsChanged: addrs.Subscribe(),
 	}
+	cfg.makeChartsDir()
 	handler := cp.handler()
 	var err error
 	own := apiclient.AsProgram("kube-apiserver", apiclient.InProcess(handler, as("system:apiserver", user.SystemPrivilegedGroup)))

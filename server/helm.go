@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -17,6 +18,13 @@ import (
 
 func (c *Config) staticFiles() staticfiles.Dir {
 	return staticfiles.Dir(filepath.Join(c.DataDir, datadir.StaticDir))
+}
+
+// makeChartsDir creates the directory that users copy archives to. Only they need it.
+func (c *Config) makeChartsDir() {
+	if !c.Disabled("helm-controller") {
+		_ = os.MkdirAll(filepath.Join(string(c.staticFiles()), "charts"), 0o700)
+	}
 }
 
 // hasOwnHelmDefinition reports whether Skiff has installed the definition of HelmCharts.
