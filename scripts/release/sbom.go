@@ -117,7 +117,7 @@ func (b *sbom) program(arch, ref, name, version string, data []byte) (cdx.Compon
 	}
 	linked := []string{b.module("std", strings.TrimPrefix(info.GoVersion, "go"))}
 	for _, m := range append(info.Deps, &info.Main) {
-		if m.Replace != nil && !strings.HasPrefix(m.Replace.Path, "./") { // runc is built from a patched copy
+		if m.Replace != nil && !strings.HasPrefix(m.Replace.Path, "./") { // not one of the patched copies
 			m = m.Replace
 		}
 		if !ours(m) {

@@ -11,6 +11,13 @@ import (
 	"skiff/test/e2e/host"
 )
 
+func TestSizeOfExecutable(t *testing.T) {
+	const limit = 95 << 20
+	if size := sure(os.Stat(host.New(t, host.Config{}).Binary)).Size(); size > limit {
+		t.Errorf("the executable has %.1f MiB, and may have %d; docs/adr/0006-linked-code.md says how to find out why", float64(size)/(1<<20), limit>>20)
+	}
+}
+
 // TestMemoryOfTheStart checks that idle servers and agents release the memory that only their start
 // needed, and that accessing a page does not map large parts of the executable again.
 func TestMemoryOfTheStart(t *testing.T) {
