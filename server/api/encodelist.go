@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -136,6 +137,9 @@ func (c *call) appendProtobufItem(dst []byte, o output, s stored) ([]byte, error
 func (c *call) respondJSONList(o output, list registry.List) error {
 	compact := o
 	compact.pretty = false
+	if o.pretty && o.media == mediaJSON && len(list.Items) > 0 {
+		return c.respondPrettyList(compact, list)
+	}
 	b := c.body(200, string(o.media))
 	whole := o.pretty || o.media == mediaYAML
 	var buf []byte
@@ -164,6 +168,39 @@ func (c *call) respondJSONList(o output, list registry.List) error {
 		}
 	}
 	return c.finishJSON(b, append(buf, "]}\n"...), o)
+}
+
+// respondPrettyList indents one item at a time. Browsers and curl get this format without asking for it, and indenting
+// a whole list would allocate twenty times its stored size.
+func (c *call) respondPrettyList(compact output, list registry.List) error {
+	apiVersion, kind := c.listKind(compact)
+	js, err := appendJSONHead(nil, apiVersion, kind, listMeta(list))
+	if err != nil {
+		return err
+	}
+	var out bytes.Buffer
+	if err := json.Indent(&out, append(js, `,"items":[]}`...), "", "  "); err != nil {
+		return err
+	}
+	out.Truncate(out.Len() - len("]\n}"))
+	b, cache := c.body(200, string(mediaJSON)), new(transcode.Cache)
+	for i, it := range list.Items {
+		if i > 0 {
+			out.WriteByte(',')
+		}
+		out.WriteString("\n    ")
+		if js, err = c.appendJSONItem(js[:0], compact, stored{key: it.Key, value: it.Value, revision: it.Revision, cache: cache}); err == nil {
+			err = json.Indent(&out, js, "    ", "  ")
+		}
+		if err != nil {
+			return err
+		}
+		if _, err := out.WriteTo(b); err != nil {
+			break
+		}
+	}
+	_, _ = b.Write([]byte("\n  ]\n}"))
+	return ignoreWriteError(b.close())
 }
 
 func (c *call) appendJSONItem(buf []byte, o output, s stored) ([]byte, error) {

@@ -59,7 +59,7 @@ func (c *call) list() error {
 	if whole && opts.selector == (registry.Selector{}) {
 		listed.Store(size)
 	}
-	if o.pretty || o.media == mediaYAML { // the whole list is encoded in memory, and then converted
+	if o.pretty && o.shape == table || o.media == mediaYAML { // the whole list is encoded in memory, and then converted
 		size *= eventCopies
 	}
 	if !c.transient.resize(size) {

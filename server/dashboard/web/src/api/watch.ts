@@ -89,7 +89,11 @@ class Collection extends Store<List> {
     const objects = new Map<string, Obj>();
     let page: any;
     do {
-      page = await json(this.url({ limit: pageSize, continue: page?.metadata.continue ?? "" }), this.options(signal));
+      // Browsers get indented JSON by default.
+      page = await json(
+        this.url({ pretty: "false", limit: pageSize, continue: page?.metadata.continue ?? "" }),
+        this.options(signal),
+      );
       for (const o of this.unpack(page, page.items ?? [])) objects.set(idOf(o), o);
       if (!this.value.loaded && page.metadata.continue) {
         this.objects = objects; // show what is there
