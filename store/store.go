@@ -55,6 +55,8 @@ type ListOptions struct {
 	// Field, if not nil, says that Filter excludes all items whose field has another value. The store
 	// may then find the others in an index.
 	Field *Field
+	// Buffer is memory that the store may overwrite with the items' values, up to its capacity.
+	Buffer []byte
 }
 
 // Field is a part of the items' values, and the value that a list asks for.

@@ -27,7 +27,7 @@ var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 4<<10); return &b
 const gzipLevel = 2
 
 // gzips are not the standard library's, which would take most of the time of a large list.
-var gzips = sync.Pool{New: func() any {
+var gzips = largePool[fastgzip.Writer]{create: func() *fastgzip.Writer {
 	w, _ := fastgzip.NewWriterLevel(nil, gzipLevel) // the level is valid
 	return w
 }}
@@ -127,7 +127,7 @@ func (r *responseBody) start(n int) {
 	if (n > gzipFrom || r.length > gzipFrom) && acceptsGzip(r.c.r) {
 		h.Set("Content-Encoding", "gzip")
 		h.Add("Vary", "Accept-Encoding")
-		r.gz = gzips.Get().(*fastgzip.Writer)
+		r.gz = gzips.get()
 		r.gz.Reset(unseatedWriter{r})
 	} else if r.length >= 0 {
 		h.Set("Content-Length", strconv.FormatInt(r.length, 10))
@@ -149,7 +149,7 @@ func (r *responseBody) close() error {
 			r.err = err
 		}
 		r.gz.Reset(io.Discard)
-		gzips.Put(r.gz)
+		gzips.put(r.gz)
 	}
 	if cap(*r.buf) <= keepBuffer {
 		*r.buf = (*r.buf)[:0]

@@ -48,21 +48,27 @@ func (c *call) list() error {
 	if whole && !c.transient.add(listed.Load()) { // before reading, reserve the size of the last list
 		return c.tooMany()
 	}
-	list, err := c.endpoint.store.List(c.ctx, opts.registry(c.info.Namespace))
+	read, size := opts.registry(c.info.Namespace), int64(0)
+	if opts.Continue != "" {
+		buffer := chunkBuffers.get()
+		defer func() { buffer.release(size) }()
+		read.Buffer = *buffer
+	}
+	list, err := c.endpoint.store.List(c.ctx, read)
 	if err != nil {
 		return err
 	}
-	size := int64(0)
 	for i := range list.Items {
 		size += int64(len(list.Items[i].Value))
 	}
 	if whole && opts.selector == (registry.Selector{}) {
 		listed.Store(size)
 	}
+	copies := int64(1)
 	if o.pretty && o.shape == table || o.media == mediaYAML { // the whole list is encoded in memory, and then converted
-		size *= eventCopies
+		copies = eventCopies
 	}
-	if !c.transient.resize(size) {
+	if !c.transient.resize(size * copies) {
 		return c.tooMany()
 	}
 	return c.respondList(o, list)
@@ -73,4 +79,21 @@ func (l *listOptions) registry(namespace string) registry.ListOptions {
 		Namespace: namespace, Selector: l.selector, ResourceVersion: l.ResourceVersion,
 		Match: l.ResourceVersionMatch, Limit: l.Limit, Continue: l.Continue,
 	}
+}
+
+// chunkBuffer holds the stored objects of one chunk of a list. The next chunk uses it again, so that a long list does not
+// leave its own size as garbage.
+type chunkBuffer []byte
+
+// maxChunkBuffer is enough for 500 ordinary pods, in bytes.
+const maxChunkBuffer = 4 << 20
+
+var chunkBuffers = largePool[chunkBuffer]{create: func() *chunkBuffer { return new(chunkBuffer) }}
+
+// release returns the buffer to the pool, with room for more than size bytes.
+func (b *chunkBuffer) release(size int64) {
+	if size > int64(cap(*b)) && size <= maxChunkBuffer {
+		*b = make([]byte, size+size/8)
+	}
+	chunkBuffers.put(b)
 }

@@ -26,6 +26,8 @@ type ListOptions struct {
 	Match           metav1.ResourceVersionMatch
 	Limit           int64
 	Continue        string
+	// Buffer is that of store.ListOptions. The list is only valid until the caller uses it again.
+	Buffer []byte
 }
 
 // List is a list of encoded objects.
@@ -205,6 +207,9 @@ func (s *Store) collect(ctx context.Context, prefix, from string, opts ListOptio
 	}
 	var broken error
 	ask := store.ListOptions{ReadOptions: read, From: from, Limit: int(opts.Limit), Field: s.indexedField(sel)}
+	if s.res.Codec == nil { // a conversion may keep its input
+		ask.Buffer = opts.Buffer
+	}
 	if ask.Limit > 0 {
 		ask.MaxBytes = chunkBytes
 	}

@@ -53,7 +53,7 @@ func (s *State) List(prefix string, opts store.ListOptions) (store.ListResult, e
 		at = opts.Revision
 	}
 	from := max(prefix, opts.From)
-	c := collector{limit: opts.Limit, maxBytes: opts.MaxBytes, filter: opts.Filter, undo: undo}
+	c := collector{limit: opts.Limit, maxBytes: opts.MaxBytes, filter: opts.Filter, undo: undo, arena: arena{buf: opts.Buffer[:0]}}
 	for len(c.undo) > 0 && c.undo[0].Key < from {
 		c.undo = c.undo[1:]
 	}
@@ -180,10 +180,10 @@ func (a *arena) key(k []byte) string {
 }
 
 func (a *arena) value(v []byte) []byte {
-	if len(v) > arenaChunk/4 {
-		return append(make([]byte, 0, len(v)), v...)
-	}
 	if cap(a.buf)-len(a.buf) < len(v) {
+		if len(v) > arenaChunk/4 {
+			return append(make([]byte, 0, len(v)), v...)
+		}
 		a.buf = make([]byte, 0, max(len(v), min(arenaChunk, 4*cap(a.buf))))
 	}
 	start := len(a.buf)
