@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
 	utilversion "k8s.io/apimachinery/pkg/util/version"
 
 	"skiff/internal/datadir"
@@ -349,5 +348,18 @@ func TestContainer(t *testing.T) {
 	}
 	if !strings.Contains(string(out), "start it from the image") {
 		t.Errorf("%s%v", out, err)
+	}
+}
+
+func TestKeepsSELinuxLabel(t *testing.T) {
+	const attribute, label = "security.selinux", "system_u:object_r:container_runtime_exec_t:s0"
+	b := newBox(t)
+	if err := unix.Setxattr(b.path("skiff"), attribute, []byte(label), 0); err != nil {
+		t.Skipf("cannot label files: %v", err)
+	}
+	b.must(Prepare, build(t, ""), Prepared)
+	got := make([]byte, 100)
+	if _, err := unix.Getxattr(b.m.candidate, attribute, got); err != nil || !bytes.HasPrefix(got, []byte(label)) {
+		t.Errorf("the new executable has the label %q, %v", got, err)
 	}
 }

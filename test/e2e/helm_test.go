@@ -210,6 +210,8 @@ func testChartFailures(c charts) {
 	// The policy reinstall does not remove a release for a chart that it could not install.
 	c.apply(c.manifest(repo + ", failurePolicy: reinstall, set: {immutable: 'true', label: 'not valid'}"))
 	c.awaitStatus("the failed release stays")
+	c.apply(c.manifest(repo + ", failurePolicy: reinstall, set: {immutable: 'true', typo: 'true'}"))
+	c.awaitStatus(`unknown field "dta"`)
 	c.apply(c.manifest(repo + ", failurePolicy: abort, set: {immutable: 'true'}"))
 	c.awaitStatus("Aborted")
 	c.apply(c.manifest(repo + ", failurePolicy: retry, set: {immutable: 'true'}"))

@@ -176,3 +176,13 @@ func (a basicAuth) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	return a.transport.RoundTrip(r)
 }
+
+// Service returns the service that the host name of a repository stands for, if any. Names with other suffixes may exist on
+// the internet, and a tenant must not be able to take them with a service.
+func Service(host string) (namespace, name string, ok bool) {
+	labels := strings.Split(strings.TrimSuffix(host, ".cluster.local"), ".")
+	if len(labels) != 3 || labels[2] != "svc" {
+		return "", "", false
+	}
+	return labels[1], labels[0], true
+}

@@ -138,3 +138,14 @@ func TestDownload(t *testing.T) {
 		}
 	}
 }
+
+func TestService(t *testing.T) {
+	for host, want := range map[string]bool{
+		"charts.shop.svc": true, "charts.shop.svc.cluster.local": true,
+		"charts.shop": false, "charts.shop.com": false, "charts.shop.svc.example": false, "a.charts.shop.svc": false,
+	} {
+		if namespace, name, ok := Service(host); ok != want || ok && (namespace != "shop" || name != "charts") {
+			t.Errorf("%s: %q, %q, %v", host, namespace, name, ok)
+		}
+	}
+}

@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -25,6 +24,7 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"skiff/internal/helmchart"
+	"skiff/runtime/payload/kubectl/chartrepo"
 )
 
 // cluster is the connection to the API server, for the work on one release. It implements
@@ -91,9 +91,8 @@ var dialer = net.Dialer{Timeout: 30 * time.Second}
 // dial also knows the names of services, as a pod would.
 func (c *cluster) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	host, port, _ := net.SplitHostPort(address)
-	// Other suffixes may be names on the internet, which a tenant must not be able to take with a service.
-	if labels := strings.Split(strings.TrimSuffix(host, ".cluster.local"), "."); len(labels) == 3 && labels[2] == "svc" {
-		service, err := c.client.CoreV1().Services(labels[1]).Get(ctx, labels[0], metav1.GetOptions{})
+	if namespace, name, ok := chartrepo.Service(host); ok {
+		service, err := c.client.CoreV1().Services(namespace).Get(ctx, name, metav1.GetOptions{})
 		if err == nil && net.ParseIP(service.Spec.ClusterIP) != nil {
 			address = net.JoinHostPort(service.Spec.ClusterIP, port)
 		}

@@ -6,6 +6,9 @@ metadata:
   labels:
     label: {{ .Values.label | default "none" }}
 immutable: {{ .Values.immutable | default false }}
+{{- if .Values.typo }}
+dta: {}
+{{- end }}
 data:
   text: {{ required "text is required" .Values.text }}
 ---
