@@ -25,6 +25,8 @@ var errBeingWritten = errors.New("is being written and will be applied afterward
 // file is a manifest in the directory.
 type file struct {
 	name string
+	// text is nil if the file cannot be read.
+	text []byte
 	// documents contains the file's objects, unless problem is set.
 	documents []document
 	// problem is the reason why the file cannot be used. Its last applied objects are kept.
@@ -67,7 +69,7 @@ func readDir(dir string) ([]file, error) {
 		if err == nil {
 			f.documents, err = parse(data)
 		}
-		f.problem = err
+		f.text, f.problem = data, err
 		files = append(files, f)
 	}
 	return files, nil

@@ -15,7 +15,8 @@
 //   - An object in two files belongs to the file whose name sorts first.
 //   - A file that is invalid or being written changes nothing.
 //   - A file counts as removed after it was missing for goneAfter. An object is deleted if no file
-//     contains it and its annotation still names the file.
+//     contains it and its annotation still names the file, but not while a file that may be meant
+//     for it has errors.
 //   - Errors are retried with increasing backoff and reported once.
 package manifests
 

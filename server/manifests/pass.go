@@ -73,7 +73,7 @@ func (p *syncState) run(ctx context.Context) error {
 	}
 	found := p.resolve(files)
 	p.holdMissing(found)
-	p.execute(ctx, makePlan(found, p.own(files)))
+	p.execute(ctx, files, makePlan(found, p.own(files)))
 	return nil
 }
 
@@ -149,7 +149,7 @@ func (p *syncState) own(files []file) []*fileRecord {
 
 // execute first records the objects that it is going to create, so that none is lost. It then
 // applies documents, deletes unwanted objects and updates the records.
-func (p *syncState) execute(ctx context.Context, plan plan) {
+func (p *syncState) execute(ctx context.Context, files []file, plan plan) {
 	p.problems = append(p.problems, plan.problems...)
 	failed := map[string]bool{}
 	for file, objects := range plan.wanted {
@@ -161,9 +161,9 @@ func (p *syncState) execute(ctx context.Context, plan plan) {
 			p.apply(ctx, it)
 		}
 	}
-	left := map[string][]identity{}
+	left, incomplete := map[string][]identity{}, p.failedFiles(files)
 	for _, rm := range plan.remove {
-		if ctx.Err() != nil || !p.remove(ctx, rm) {
+		if ctx.Err() != nil || p.postpones(rm, incomplete) || !p.remove(ctx, rm) {
 			left[rm.file] = append(left[rm.file], rm.identity)
 		}
 	}

@@ -18,6 +18,8 @@ const (
 	// ProblemsName is the ConfigMap in kube-system that exists while files cannot be applied. Its value at ProblemsKey
 	// has a line "FILE: PROBLEM" for each. Unlike events, it neither expires nor outlasts a correction.
 	ProblemsName, ProblemsKey = "skiff-manifest-problems", "problems"
+	// DirKey and ServerKey are the keys that say where the files are.
+	DirKey, ServerKey = "directory", keyServer
 	// maxLines and maxLine, in bytes, limit that value.
 	maxLines, maxLine = 100, 500
 )
@@ -43,7 +45,7 @@ func (r *reconciler) publishProblems(ctx context.Context, text string) error {
 	client := r.Client.CoreV1().ConfigMaps(metav1.NamespaceSystem)
 	want := &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Name: ProblemsName, Labels: map[string]string{labelManagedBy: "skiff"}},
-		Data:       map[string]string{ProblemsKey: text},
+		Data:       map[string]string{ProblemsKey: text, DirKey: r.Dir, ServerKey: r.Server},
 	}
 	r.published = nil
 	have, err := client.Get(ctx, ProblemsName, metav1.GetOptions{})
@@ -54,7 +56,7 @@ func (r *reconciler) publishProblems(ctx context.Context, text string) error {
 		err = reconcile.IgnoreNotFound(err)
 	case text == "":
 		err = client.Delete(ctx, ProblemsName, metav1.DeleteOptions{})
-	case have.Data[ProblemsKey] != text:
+	case !maps.Equal(have.Data, want.Data):
 		_, err = client.Update(ctx, want, metav1.UpdateOptions{})
 	}
 	if err != nil {

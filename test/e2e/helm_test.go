@@ -121,8 +121,8 @@ func TestHelm(t *testing.T) {
 	t.Run("tenant", func(t *testing.T) { testChartTenant(charts{h, t, "tenant"}) })
 	t.Run("bundle", func(t *testing.T) { testBundle(charts{h, t, "bundle"}) })
 	t.Run("foreign", func(t *testing.T) { testForeignCharts(charts{h, t, "foreign"}) })
-	if log := h.Log(); strings.Contains(log, "not applied") || strings.Contains(log, "controller=helm") {
-		t.Errorf("the log has warnings:\n%s", log)
+	if log := h.Log(); strings.Count(log, "not applied") != 1 || strings.Contains(log, "controller=helm") {
+		t.Errorf("the log must only warn of the one typo:\n%s", log)
 	}
 }
 
@@ -145,6 +145,12 @@ func testChartLife(c charts, file string) {
 	c.awaitStatus("UpgradeFailed: execution error at (app/templates/app.yaml")
 	c.await("text is required", "events", "--field-selector", "involvedObject.kind=HelmChart,type=Warning")
 	c.awaitRevisions("superseded deployed")
+	write(c.t, file, "---\n"+strings.Replace(c.manifest(second), "HelmChart", "Helmchart", 1))
+	c.await("Helmchart", "configmap", "skiff-manifest-problems", "-n", "kube-system", "-o", "yaml")
+	if status := c.Run("skiff", "status").Stdout; !strings.Contains(status, file) {
+		c.t.Errorf("skiff status does not name the file: %s", status)
+	}
+	c.await("<>", "helmchart", c.name, "-o", "jsonpath=<{.metadata.deletionTimestamp}>")
 	if c.uid() != uid {
 		c.t.Error("an object was replaced")
 	}

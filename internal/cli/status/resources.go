@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/datadir"
 	"skiff/server/manifests"
 )
 
@@ -67,7 +66,10 @@ func manifestFiles(ctx context.Context, o *Options, _ *Report) (list []Problem) 
 	}
 	for line := range strings.Lines(found.Data[manifests.ProblemsKey]) {
 		file, why, _ := strings.Cut(line, ": ")
-		list = append(list, Problem{fmt.Sprintf("the manifest %s is not applied%s", file, o.quote(why)), "correct the file in the leader's directory " + datadir.ManifestsDir})
+		list = append(list, Problem{
+			fmt.Sprintf("the manifest %s is not applied completely%s", file, o.quote(why)),
+			fmt.Sprintf("see %s/%s on %s", found.Data[manifests.DirKey], file, found.Data[manifests.ServerKey]),
+		})
 	}
 	return list
 }

@@ -179,7 +179,7 @@ export function brokenManifests(configMaps: Obj[]): Problem[] {
   return configMaps.flatMap(({ data, metadata: { name, namespace } }) =>
     [...String(data?.problems).matchAll(/^(.*?): (.*)$/gm)].map(([, file, detail]): Problem => ({
       tone: "bad",
-      ...t.problems.manifest(file),
+      ...t.problems.manifest(file, data.directory, data.server),
       detail,
       about: { apiVersion: "v1", kind: "ConfigMap", name, namespace },
     })),

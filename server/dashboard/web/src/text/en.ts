@@ -157,7 +157,8 @@ export const en = {
     chartFailed: problem("The Helm chart has failed.", "Correct it or its values; Skiff then tries again."),
     upgradeFailed: problem("The upgrade has failed.", "Run skiff upgrade on a server for the details."),
     upgradeBlocked: problem("The upgrade is waiting for a node.", "It continues by itself when it can."),
-    manifest: (file: string) => problem(`The manifest ${file} cannot be applied.`, "Correct the file on the leader."),
+    manifest: (file: string, directory: string, server: string) =>
+      problem(`The manifest ${file} cannot be applied.`, `It is in ${directory} on ${server}.`),
     nodeSilent: problem("The node has stopped reporting.", "Check its power and its network, and run skiff status on it."),
     nodeNotReady: problem("The node cannot run pods.", "Run skiff status on it."),
     MemoryPressure: problem("The node is running out of memory, and evicts pods.", "Set limits, or move some pods elsewhere."),
