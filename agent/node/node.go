@@ -304,10 +304,7 @@ func (n *Node) runDaemon(ctx context.Context, d importer, imagesChanged chan<- s
 		return err
 	}
 	defer server.Close()
-	watcher := &images.DirImporter{
-		Dir: filepath.Join(n.cfg.DataDir, "images"), Record: filepath.Join(n.cfg.DataDir, "imported-images.json"),
-		Importer: d, Logger: n.cfg.Logger,
-	}
+	watcher := images.NewDirImporter(n.cfg.DataDir, d, n.cfg.Logger)
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return watcher.Run(ctx) })
 	group.Go(func() error {

@@ -327,6 +327,13 @@ func testBundle(c charts) {
 		return nil
 	})
 	c.Import(archive)
+	write(c.t, filepath.Join(filepath.Dir(archive), "half.tar"), "not all of it")
+	eventually(c.t, "skiff status shows a broken archive", func() error {
+		if status := c.Run("skiff", "status", "-o", "json").Stdout; !strings.Contains(status, "half.tar") {
+			return errors.New(status)
+		}
+		return nil
+	})
 	c.apply(manifest)
 	c.awaitStatus("Deployed")
 	c.await("Completed", "pods", "-n", c.name)

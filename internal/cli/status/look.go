@@ -11,6 +11,7 @@ import (
 
 	"skiff/internal/cli/check"
 	"skiff/internal/runstate"
+	"skiff/runtime/containerd/images"
 )
 
 // Options configures Look.
@@ -36,7 +37,7 @@ var onlyRoot = Problem{"only root may see what runs on this box", "run this with
 // Look reports the state of the server or agent on this box, as far as it can find out until ctx ends.
 func Look(ctx context.Context, o Options) *Report {
 	r := reportOf(&o)
-	sources := []source{process, configuration, box}
+	sources := []source{process, configuration, box, archives}
 	if o.Client != nil && r.Running && (r.Phase == runstate.Ready || r.Phase == "") {
 		sources = append(sources, cluster)
 	}
@@ -115,6 +116,14 @@ func configuration(_ context.Context, o *Options, _ *Report) []Problem {
 		return nil
 	}
 	return []Problem{{"the next start will fail: " + firstLine(o.Misconfigured.Error()), "correct the configuration"}}
+}
+
+// archives reports the files in the images directory that could not be imported.
+func archives(_ context.Context, o *Options, _ *Report) (list []Problem) {
+	for _, text := range images.NewDirImporter(o.Instance.DataDir, nil, nil).Failed() {
+		list = append(list, Problem{"an archive of images is not imported: " + firstLine(text), "copy it again, or remove it"})
+	}
+	return list
 }
 
 // changing are the checks whose result can change while a server or agent runs. Root is not needed for

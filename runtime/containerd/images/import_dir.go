@@ -43,6 +43,11 @@ type DirImporter struct {
 	skipped map[string]bool
 }
 
+// NewDirImporter returns the importer of a node's data directory.
+func NewDirImporter(dataDir string, importer Importer, log *slog.Logger) *DirImporter {
+	return &DirImporter{Dir: filepath.Join(dataDir, "images"), Record: filepath.Join(dataDir, "imported-images.json"), Importer: importer, Logger: log}
+}
+
 // Run imports the new archives in the directory, and then each one that appears, once it is
 // complete (closed after writing, or renamed into the directory). It returns when ctx is done or
 // the directory cannot be watched. If an archive cannot be imported, Run logs the error and
@@ -112,7 +117,7 @@ func (d *DirImporter) Sync(ctx context.Context) error {
 			return ctx.Err()
 		}
 		if err != nil {
-			now.Broken = true
+			now.Broken, now.Error = true, err.Error()
 			errs = append(errs, err)
 		} else {
 			now.Names = found.Names

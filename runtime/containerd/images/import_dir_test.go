@@ -97,10 +97,16 @@ func TestSyncImportsOnlyWhatChanged(t *testing.T) {
 	}
 	sync(true, "a.tar", "b.tar.zst", "broken.tar.gz")
 	sync(false) // unchanged files are not read
+	if failed := w.Failed(); len(failed) != 1 || !strings.Contains(failed[0], "broken.tar.gz") {
+		t.Errorf("failed: %q", failed)
+	}
 	w = &DirImporter{Dir: w.Dir, Record: w.Record, Importer: w.Importer, Logger: w.Logger}
 	sync(true, "broken.tar.gz") // but what has failed is tried again after a restart
 	put(t, w, "a.tar", "image a2")
 	put(t, w, "broken.tar.gz", "image mended")
+	if failed := w.Failed(); len(failed) > 0 {
+		t.Errorf("failed, although the file has changed: %q", failed)
+	}
 	sync(false, "a.tar", "broken.tar.gz")
 	delete(f.have, "b")
 	sync(false, "b.tar.zst") // its image is missing

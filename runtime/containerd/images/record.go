@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"os"
@@ -18,7 +19,8 @@ type imported struct {
 	Inode uint64   `json:"inode"`
 	Names []string `json:"names,omitempty"`
 	// Broken archives are not imported again until they change.
-	Broken bool `json:"broken,omitempty"`
+	Broken bool   `json:"broken,omitempty"`
+	Error  string `json:"error,omitempty"`
 }
 
 func (i imported) same(o imported) bool {
@@ -50,7 +52,7 @@ func loadRecord(path string) record {
 // save writes the record if it differs from old.
 func (r record) save(path string, old record) error {
 	if maps.EqualFunc(r, old, func(a, b imported) bool {
-		return a.same(b) && a.Broken == b.Broken && slices.Equal(a.Names, b.Names)
+		return a.same(b) && a.Broken == b.Broken && a.Error == b.Error && slices.Equal(a.Names, b.Names)
 	}) {
 		return nil
 	}
@@ -62,4 +64,16 @@ func (r record) save(path string, old record) error {
 		return err
 	}
 	return atomicfile.Write(path, data, 0o600)
+}
+
+// Failed returns the errors of the archives whose last import has failed, and that are still unchanged.
+func (d *DirImporter) Failed() (texts []string) {
+	for name, archive := range loadRecord(d.Record) {
+		path := filepath.Join(d.Dir, name)
+		if info, err := os.Stat(path); err == nil && archive.Broken && archive.same(fingerprint(info)) {
+			texts = append(texts, cmp.Or(archive.Error, path))
+		}
+	}
+	slices.Sort(texts)
+	return texts
 }
