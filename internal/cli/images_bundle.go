@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sirupsen/logrus"
 	"github.com/urfave/cli/v2"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
@@ -87,6 +88,7 @@ func writeBundle(c *cli.Context, path, data string, search *helmchart.ImageSearc
 	b.Credentials = func(name string) ([]*runtimeapi.AuthConfig, error) {
 		return kubelet.PullCredentials(name, search.DockerConfig)
 	}
+	logrus.SetOutput(io.Discard) // containerd logs each server that it tries
 	b.Added = func(name string) { fmt.Fprintln(c.App.Writer, name) }
 	return writeArchive(path, func(w io.Writer) error { return b.Write(c.Context, w) })
 }

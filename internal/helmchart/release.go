@@ -145,7 +145,10 @@ func (s *Source) ReadCredentials(spec *Spec, objects Objects) error {
 	}
 	auth := read("authSecret", "Secret", spec.AuthSecret)
 	s.Username, s.Password, s.Certificate, s.Key = string(auth["username"]), string(auth["password"]), auth["tls.crt"], auth["tls.key"]
-	s.DockerConfig = read("dockerRegistrySecret", "Secret", spec.DockerRegistrySecret)[".dockerconfigjson"]
+	docker := read("dockerRegistrySecret", "Secret", spec.DockerRegistrySecret)
+	if s.DockerConfig = docker[".dockerconfigjson"]; len(docker) > 0 && s.DockerConfig == nil {
+		errs = append(errs, errors.New("spec.dockerRegistrySecret: the Secret has no key .dockerconfigjson; name one with a username and a password in spec.authSecret instead"))
+	}
 	authorities := read("repoCAConfigMap", "ConfigMap", spec.RepoCAConfigMap)
 	for _, key := range slices.Sorted(maps.Keys(authorities)) {
 		s.CA = slices.Concat(s.CA, []byte("\n"), authorities[key])

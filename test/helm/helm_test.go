@@ -77,6 +77,7 @@ func TestBadInput(t *testing.T) {
 	for _, c := range []struct{ source, files, want string }{
 		{"none.yaml", "", "none.yaml: no such file"},
 		{"values.yaml", "-- values.yaml --\nreplicas: 1\n", "needs --values"},
+		{"typo.yaml", "-- typo.yaml --\napiVersion: helm.cattle.io/v1\nkind: Helmchart\n", "has no kind Helmchart"},
 		{"app", template + "{{ nope }}", `(app/templates/t.yaml:1): function "nope" not defined`},
 		{"app", chartFile + "-- app/values.schema.json --\n" + `{"required": ["host"]}`, "missing property 'host'"},
 		{"app", chartFile + "-- app/values.schema.json --\n" + `{"$ref": "file:///proc/self/cwd/own.json"}` + "\n-- own.json --\n{}", "no URLLoader"},

@@ -16,13 +16,11 @@ import (
 	"slices"
 
 	"github.com/containerd/containerd/v2/core/images"
-	"github.com/containerd/log"
 	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-	"github.com/sirupsen/logrus"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/runtime/containerd/registry"
@@ -70,9 +68,6 @@ func New(names, wanted []string) (*Bundle, error) {
 
 // Write writes the archive. It fails if an image is missing for one of the platforms.
 func (b *Bundle) Write(ctx context.Context, w io.Writer) error {
-	quiet := logrus.New() // containerd logs each server that it tries
-	quiet.SetOutput(io.Discard)
-	ctx = log.WithLogger(ctx, logrus.NewEntry(quiet))
 	a := &archive{tar: tar.NewWriter(w), written: map[digest.Digest]bool{}}
 	index := ocispec.Index{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageIndex}
 	for _, name := range b.Names {

@@ -2,6 +2,7 @@ package helm
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"strconv"
 	"time"
@@ -45,7 +46,7 @@ func (r *reconciler) objects(ctx context.Context, namespace string) helmchart.Ob
 	return func(kind, name string) (map[string][]byte, error) {
 		data, err := read(kind, name)
 		if apierrors.IsNotFound(err) {
-			return nil, helmchart.ErrMissing
+			return nil, fmt.Errorf("%w in the namespace %s", helmchart.ErrMissing, namespace)
 		}
 		return data, err
 	}

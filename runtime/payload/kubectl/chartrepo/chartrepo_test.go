@@ -7,11 +7,14 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"oras.land/oras-go/v2/errdef"
+	"oras.land/oras-go/v2/registry/remote/errcode"
 
 	"skiff/internal/helmchart"
 )
@@ -146,6 +149,18 @@ func TestService(t *testing.T) {
 	} {
 		if namespace, name, ok := Service(host); ok != want || ok && (namespace != "shop" || name != "charts") {
 			t.Errorf("%s: %q, %q, %v", host, namespace, name, ok)
+		}
+	}
+}
+
+func TestAdvice(t *testing.T) {
+	for err, want := range map[error]string{
+		&url.Error{Err: http.ErrSchemeMismatch}:                  "plainHTTP",
+		errdef.ErrNotFound:                                       "name and version",
+		&errcode.ErrorResponse{StatusCode: http.StatusForbidden}: "credentials",
+	} {
+		if got := advice(err); !strings.Contains(got, want) {
+			t.Errorf("advice %q, want %q", got, want)
 		}
 	}
 }

@@ -12,10 +12,12 @@ import (
 	"github.com/Masterminds/semver/v3"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2/content"
+	"oras.land/oras-go/v2/errdef"
 	"oras.land/oras-go/v2/registry"
 	"oras.land/oras-go/v2/registry/remote"
 	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/credentials"
+	"oras.land/oras-go/v2/registry/remote/errcode"
 )
 
 // The media types of the layer with the archive. Helm before 3.7 used the second one.
@@ -49,9 +51,23 @@ func (d *downloader) pull(ctx context.Context, reference string) ([]byte, error)
 	repository.Client, repository.PlainHTTP = client, d.PlainHTTP
 	archive, err := pullVersion(ctx, repository, d.Version)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w; check spec.chart, spec.version, spec.dockerRegistrySecret and spec.plainHTTP", reference, err)
+		return nil, fmt.Errorf("%s: %w%s", reference, err, advice(err))
 	}
 	return archive, nil
+}
+
+// advice returns what to do about a failed pull, with a separator, "" if that is unknown.
+func advice(err error) string {
+	response, _ := errors.AsType[*errcode.ErrorResponse](err)
+	switch {
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return "; a registry without TLS needs a HelmChart with spec.plainHTTP"
+	case errors.Is(err, errdef.ErrNotFound), response != nil && response.StatusCode == http.StatusNotFound:
+		return "; check the chart's name and version"
+	case errors.Is(err, auth.ErrBasicCredentialNotFound), response != nil && (response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden):
+		return "; check the credentials, which a HelmChart names in spec.dockerRegistrySecret"
+	}
+	return ""
 }
 
 func pullVersion(ctx context.Context, repository *remote.Repository, version string) ([]byte, error) {

@@ -68,6 +68,8 @@ func (o *objects) add(u *unstructured.Unstructured) error {
 		err := convert(u.Object, &c)
 		o.configs[id] = c.Spec
 		return err
+	case u.GroupVersionKind().Group == helmchart.Group:
+		return fmt.Errorf("%s has no kind %s", helmchart.Group, id.kind)
 	case kind == "Secret":
 		o.addData(id, u.Object["data"], u.Object["stringData"])
 	case kind == "ConfigMap":
