@@ -6,6 +6,7 @@ import { printable, quantity } from "../src/model/format";
 import { merge, mergePatch } from "../src/model/merge";
 import { diagnosePod } from "../src/model/problems";
 import { placeOf } from "../src/model/schema";
+import { stateOf } from "../src/model/state";
 import { fromYAML, toYAML } from "../src/model/yaml";
 
 test("a name cannot lead to another path", () => {
@@ -60,4 +61,10 @@ test("problems of pods", () => {
     what({ conditions: [{ type: "PodScheduled", reason: "Unschedulable", message: "1 Insufficient cpu." }] })!,
     /enough CPU left/,
   );
+});
+
+test("a Deployment whose old pods are ready is not fine yet", () => {
+  const tone = (status: object) => stateOf("Deployment", { metadata: { name: "a" }, spec: { replicas: 1 }, status })!.tone;
+  assert.equal(tone({ replicas: 2, readyReplicas: 1, updatedReplicas: 1 }), "warn");
+  assert.equal(tone({ replicas: 1, readyReplicas: 1, updatedReplicas: 1 }), "ok");
 });

@@ -73,6 +73,14 @@ export function readiness(ready: number, wanted: number): State {
   return { tone: ready >= wanted ? "ok" : ready > 0 ? "warn" : "bad", label: t.state.readyOf(ready, wanted) };
 }
 
+/** The old pods of an update that is stuck are all ready. */
+function deploymentState({ spec, status }: Obj): State {
+  const state = readiness(status?.readyReplicas ?? 0, spec.replicas);
+  return state.tone === "ok" && status.replicas > (status.updatedReplicas ?? 0)
+    ? { tone: "warn", label: t.state.updating }
+    : state;
+}
+
 function jobState(job: Obj): State {
   if (holds(job, "Complete")) return { tone: "idle", label: t.state.completed };
   if (holds(job, "Failed")) return { tone: "bad", label: t.state.failed };
@@ -95,6 +103,7 @@ export function stateOf(kind: string, o: Obj): State | undefined {
     case "Node":
       return nodeState(o);
     case "Deployment":
+      return deploymentState(o);
     case "StatefulSet":
     case "ReplicaSet":
       return readiness(o.status?.readyReplicas ?? 0, o.spec.replicas);

@@ -86,6 +86,7 @@ export const en = {
     issuerRefused: (why: string) => `The issuer has refused to sign you in (${why}). Try again, or ask an administrator.`,
   },
   state: {
+    updating: "Updating",
     running: "Running",
     ready: "Ready",
     notReady: "Not ready",
@@ -217,7 +218,7 @@ export const en = {
     noShell: "This image has no shell. Add a container with one by kubectl debug.",
   },
   usage: {
-    diskSpace: "Disk space",
+    diskSpace: "Disk in use",
     diskTraffic: "Disk traffic",
     received: "in",
     sent: "out",

@@ -27,6 +27,12 @@ const columns: Column<Image>[] = [
   },
 ];
 
+/** An image has a row for each tag, or else one for its digest. */
+function shownNames(names: string[]): string[] {
+  const tags = names.filter((n) => !n.includes("@"));
+  return tags.length ? tags : names.slice(0, 1);
+}
+
 export function Images() {
   const nodes = useList(known.nodes);
   const pods = useList(known.pods, { namespace: useStore(namespace) });
@@ -39,14 +45,14 @@ export function Images() {
     const copies = nodes.items.flatMap((n) =>
       (n.status?.images ?? []).map((i: any) => ({ names: i.names ?? [], size: i.sizeBytes, node: n.metadata.name })),
     );
-    return [...groupBy(copies, (c) => c.names.find((n: string) => !n.includes("@")) ?? c.names[0] ?? "")].map(
-      ([name, all]): Image => ({
-        name,
-        size: all[0].size,
-        nodes: all.map((c) => c.node),
-        pods: new Set(all.flatMap((c) => c.names).flatMap((n) => users.get(n) ?? [])).size,
-      }),
-    );
+    return [...groupBy(copies, (c) => shownNames(c.names))].map(([name, all]): Image => ({
+      name,
+      size: all[0].size,
+      nodes: all.map((c) => c.node),
+      pods: new Set(
+        [name, ...all.flatMap((c) => (shownNames(c.names).length > 1 ? [] : c.names))].flatMap((n) => users.get(n) ?? []),
+      ).size,
+    }));
   }, [nodes, pods]);
   const found = images.filter((i) => matcher(search)(i.name));
   return (
