@@ -81,6 +81,27 @@ var secretPatterns = []string{
 	`(?i)((?:password|passwd|passphrase|token|secret|(?:secret|access|api)[_-]?key|signature|credentials?)=)(?:\\?"[^"\n]*"|[^\s"\\&,]+)`,
 }
 
+// maxEffort limits the comparisons for each byte of a line. A long secret counts as one for every 32 bytes.
+const maxEffort = 50
+
+// search hides the known secrets in a line. It hides all of a line that would take too long, because a tenant can make
+// thousands of its Secrets match everywhere in its events.
+func (r *redactor) search(line string, hide func(from, to int)) {
+	effort, end := maxEffort*len(line), 0
+	for i := 0; i+minSecret <= len(line); i++ {
+		for _, secret := range r.secrets[line[i:i+minSecret]] {
+			if effort -= 1 + len(secret)/32; effort < 0 {
+				hide(0, len(line))
+				return
+			}
+			if i+len(secret) > end && strings.HasPrefix(line[i:], secret) {
+				hide(max(i, end), i+len(secret))
+				end = i + len(secret)
+			}
+		}
+	}
+}
+
 // redact finds all secrets in the original text before it replaces any. Otherwise, a tenant's Secret with the value
 // "password", or with the beginning of another secret, would keep the rest from being found.
 func (r *redactor) redact(text string) string {
@@ -90,12 +111,10 @@ func (r *redactor) redact(text string) string {
 			hidden[i] = true
 		}
 	}
-	for i := 0; i+minSecret <= len(text); i++ {
-		for _, secret := range r.secrets[text[i:i+minSecret]] {
-			if strings.HasPrefix(text[i:], secret) {
-				hide(i, i+len(secret))
-			}
-		}
+	start := 0
+	for line := range strings.Lines(text) {
+		r.search(strings.TrimSuffix(line, "\n"), func(from, to int) { hide(start+from, start+to) })
+		start += len(line)
 	}
 	for _, p := range secretPatterns[len(r.patterns):] {
 		r.patterns = append(r.patterns, regexp.MustCompile(p))

@@ -47,6 +47,18 @@ func TestRedactOverlaps(t *testing.T) {
 	}
 }
 
+func TestRedactGivesUpSafely(t *testing.T) {
+	r := &redactor{}
+	for i := range 1000 {
+		r.add(strings.Repeat("a", minSecret+i) + "b")
+	}
+	r.add("a-password")
+	text := "one a-password\n" + strings.Repeat("a", 100_000) + " a-password\ntwo a-password"
+	if got, want := r.redact(text), "one [redacted]\n[redacted]\ntwo [redacted]"; got != want {
+		t.Errorf("got %.100q, want %q", got, want)
+	}
+}
+
 func TestTail(t *testing.T) {
 	var end tail
 	for range 3 * maxFile / 1000 {
