@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,18 +44,22 @@ func TestAnonymousStreams(t *testing.T) {
 		check(errors.Join(err, response.Body.Close()))
 	}
 
-	conn, err = tls.Dial("tcp", s.addr, client)
-	check(err)
-	defer conn.Close()
-	check(conn.SetDeadline(time.Now().Add(time.Minute)))
-	_, err = io.WriteString(conn, http2.ClientPreface)
-	frames := http2.NewFramer(conn, conn)
-	check(errors.Join(err, frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize})))
-	block := []byte("\x82\x87\x04\x04/ui/") // GET, https and the path (RFC 7541, appendix A)
-	for i := range uint32(requests) {
-		_ = frames.WriteHeaders(http2.HeadersFrameParam{StreamID: 2*i + 1, BlockFragment: block, EndStream: true, EndHeaders: true}) // fails once it is closed
-	}
-	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Error("the connection stays open")
+	// Few requests suffice if they repeat a header of 4,000 bytes: first a new cookie, and then its index.
+	cookies := "\x60\x7f\xa1\x1e" + strings.Repeat("c", 4000) + strings.Repeat("\xbe", 20)
+	for headers, count := range map[string]uint32{"": requests, cookies: room / 4} {
+		conn, err = tls.Dial("tcp", s.addr, client)
+		check(err)
+		defer conn.Close()
+		check(conn.SetDeadline(time.Now().Add(time.Minute)))
+		_, err = io.WriteString(conn, http2.ClientPreface)
+		frames := http2.NewFramer(conn, conn)
+		check(errors.Join(err, frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize})))
+		block := []byte("\x82\x87\x04\x04/ui/" + headers) // GET, https and the path (RFC 7541, appendix A)
+		for i := range count {
+			_ = frames.WriteHeaders(http2.HeadersFrameParam{StreamID: 2*i + 1, BlockFragment: block, EndStream: true, EndHeaders: true}) // fails once it is closed
+		}
+		if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("the connection stays open with %d requests", count)
+		}
 	}
 }

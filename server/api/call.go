@@ -33,7 +33,7 @@ type call struct {
 	// conn is the connection of an HTTP/2 request, nil for others.
 	conn *connection
 	// anonymous is nil unless the request counts as a connection.
-	anonymous *anonymousStream
+	anonymous []anonymousStream
 
 	s     *Server
 	w     http.ResponseWriter

@@ -1,11 +1,9 @@
 package dashboard
 
 import (
-	"compress/gzip"
 	"io"
 	"net/http"
 	"path"
-	"strings"
 )
 
 // serveAsset serves a script or a style sheet. It is stored with gzip, and its name contains a hash of its content.
@@ -16,18 +14,12 @@ func (p *Page) serveAsset(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	defer f.Close()
-	h, content := w.Header(), io.Reader(f)
-	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
-		h.Set("Content-Encoding", "gzip")
-	} else if content, err = gzip.NewReader(f); err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return
-	}
+	h := w.Header()
+	h.Set("Content-Encoding", "gzip") // all browsers accept it, and unpacking would take memory for whoever asks
 	h.Set("Content-Type", contentType(name))
 	h.Set("Cache-Control", "max-age=31536000, immutable")
-	h.Set("Vary", "Accept-Encoding")
 	// The file stays in the executable's pages. Only this buffer is on the heap, however slowly the client reads.
-	_, _ = io.CopyBuffer(w, content, make([]byte, 8<<10)) // the client may be gone
+	_, _ = io.CopyBuffer(w, f, make([]byte, 8<<10)) // the client may be gone
 }
 
 // contentType does not use package mime, which would load the box's tables.
