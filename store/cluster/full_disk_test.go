@@ -81,6 +81,7 @@ func TestReserve(t *testing.T) {
 	}
 	d.full.Store(false)
 	for _, name := range c.names {
-		c.write(name, "pods/later", "1")
+		// A leader notices the free space at its next check.
+		c.await("a write through "+name, func() bool { return put(name, "pods/later", false) == nil })
 	}
 }
