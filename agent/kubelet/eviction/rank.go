@@ -13,6 +13,7 @@ import (
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/pod"
 	"skiff/internal/diskusage"
+	"skiff/internal/order"
 )
 
 const (
@@ -58,25 +59,15 @@ func (m *Manager) rank(ctx context.Context, s Signal) []candidate {
 	}
 	slices.SortStableFunc(all, func(a, b candidate) int {
 		if s == PIDAvailable {
-			return cmp.Or(byPriority(a, b), falseFirst(a.known, b.known), cmp.Compare(b.usage, a.usage))
+			return cmp.Or(byPriority(a, b), order.TrueFirst(!a.known, !b.known), cmp.Compare(b.usage, a.usage))
 		}
-		return cmp.Or(falseFirst(a.known, b.known), falseFirst(!a.exceeds(), !b.exceeds()), byPriority(a, b), cmp.Compare(b.usage-b.request, a.usage-a.request))
+		return cmp.Or(order.TrueFirst(!a.known, !b.known), order.TrueFirst(a.exceeds(), b.exceeds()), byPriority(a, b), cmp.Compare(b.usage-b.request, a.usage-a.request))
 	})
 	return all
 }
 
 func byPriority(a, b candidate) int {
 	return cmp.Compare(ptr.Deref(a.pod.Spec.Priority, 0), ptr.Deref(b.pod.Spec.Priority, 0))
-}
-
-func falseFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case b:
-		return -1
-	}
-	return 1
 }
 
 // measure determines how much a pod uses of what the signal is about.

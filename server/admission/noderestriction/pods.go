@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"skiff/internal/nodeutil"
 	"skiff/server/admission"
 	"skiff/server/admission/podrefs"
 )
@@ -53,7 +54,7 @@ func (p *Plugin) createPod(w write) error {
 	if !ok {
 		return w.unexpectedType(w.Object)
 	}
-	if _, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]; !mirror {
+	if !nodeutil.IsMirrorPod(pod) {
 		return w.refuse("pod does not have %q annotation, node %q can only create mirror pods", corev1.MirrorPodAnnotationKey, w.node)
 	}
 	if pod.Spec.NodeName != w.node {

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"skiff/internal/nodeutil"
 	"skiff/server/admission"
 )
 
@@ -86,7 +87,7 @@ func (p *Plugin) countMirrors(w write) error {
 	}
 	n := 0
 	for _, pod := range pods {
-		if _, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]; mirror && pod.Spec.NodeName == w.node {
+		if nodeutil.IsMirrorPod(pod) && pod.Spec.NodeName == w.node {
 			n++
 		}
 	}

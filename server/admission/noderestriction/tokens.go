@@ -14,6 +14,7 @@ import (
 	utilerrors "k8s.io/apimachinery/pkg/util/errors"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
+	"skiff/internal/nodeutil"
 	"skiff/server/admission"
 )
 
@@ -190,7 +191,7 @@ func (p *Plugin) certificateOfPod(ctx context.Context, w write, s *certificatesv
 	if pod.Spec.NodeName != w.node {
 		return w.refuse("pod %q is not running on node %q named in the PodCertificateRequest", full, s.NodeName)
 	}
-	if _, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]; mirror {
+	if nodeutil.IsMirrorPod(pod) {
 		return w.refuse("pod %q is a mirror pod", full)
 	}
 	if s.ServiceAccountName != pod.Spec.ServiceAccountName {
