@@ -20,10 +20,11 @@ import (
 func TestAnonymousStreams(t *testing.T) {
 	const room, requests = 20, 100
 	server, client := certificate(t)
-	s := serveWith(t, server, func(c *api.Config) {
+	small := func(c *api.Config) {
 		c.MaxMemory = room * 32 << 10
 		c.Dashboard = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "page") })
-	})
+	}
+	s := serveWith(t, server, small)
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -47,7 +48,8 @@ func TestAnonymousStreams(t *testing.T) {
 	// Few requests suffice if they repeat a header of 4,000 bytes: first a new cookie, and then its index.
 	cookies := "\x60\x7f\xa1\x1e" + strings.Repeat("c", 4000) + strings.Repeat("\xbe", 20)
 	for headers, count := range map[string]uint32{"": requests, cookies: room / 4} {
-		conn, err = tls.Dial("tcp", s.addr, client)
+		// A server of its own, in which no earlier requests count.
+		conn, err = tls.Dial("tcp", serveWith(t, server, small).addr, client)
 		check(err)
 		defer conn.Close()
 		check(conn.SetDeadline(time.Now().Add(time.Minute)))
