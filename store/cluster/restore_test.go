@@ -104,6 +104,10 @@ func TestRecover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newServers(t, "a", "b", "c")
 		put(t, c.open["b"], "pods/x", "1", false)
+		// The others are a majority without c, so wait until it has the write.
+		if _, _, err := c.open["c"].Get(t.Context(), "pods/x", store.ReadOptions{}); err != nil {
+			t.Fatal(err)
+		}
 		was := c.open["c"].Cluster()
 		recover := func() (cluster.Recovered, error) {
 			cfg := c.config("c")
