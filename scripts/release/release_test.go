@@ -42,6 +42,10 @@ func newRelease(t *testing.T, key minisign.PrivateKey) *release {
 		url: "https://skiff.example/releases", key: key,
 		scripts: filepath.Join(dir, "scripts"), dist: filepath.Join(dir, "dist"), payload: filepath.Join(dir, "payload"), example: filepath.Join(dir, "example"),
 		dashboard: filepath.Join(dir, "dashboard"),
+		// Only a machine that makes releases has the C libraries of other architectures.
+		installed: func(...string) (map[string]string, error) {
+			return map[string]string{"libc6-dev": "2.36-9+deb12u1"}, nil
+		},
 	}
 	write(t, filepath.Join(r.dashboard, "libraries.json"), []byte(`[{"name":"@xterm/xterm","version":"6.0.0"}]`))
 	for name, text := range map[string]string{
@@ -441,5 +445,14 @@ func TestSBOM(t *testing.T) {
 				t.Errorf("runc depends on %s", linked)
 			}
 		}
+	}
+}
+
+func TestDpkgInstalled(t *testing.T) {
+	if versions, err := dpkgInstalled("dpkg", "no-such-package"); err != nil || len(versions) != 1 || versions["dpkg"] == "" {
+		t.Errorf("one of two packages: %v, %v", versions, err)
+	}
+	if versions, err := dpkgInstalled("no-such-package"); err == nil {
+		t.Errorf("no package: %v, want an error", versions)
 	}
 }

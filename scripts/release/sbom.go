@@ -24,6 +24,7 @@ const sbomName = "skiff.cdx.json"
 
 // sbom collects components and what they depend on.
 type sbom struct {
+	installed installedFunc
 	// libraries has each library once, by its package URL.
 	libraries map[string]cdx.Component
 	programs  []cdx.Component
@@ -33,7 +34,7 @@ type sbom struct {
 // writeSBOM lists the modules that are linked into skiff and the executables inside of it, as the Go
 // toolchain has recorded them in these files.
 func (r *release) writeSBOM() error {
-	b := sbom{libraries: map[string]cdx.Component{}}
+	b := sbom{installed: r.installed, libraries: map[string]cdx.Component{}}
 	var skiffs []string
 	for _, arch := range r.archs {
 		if err := b.addSkiff(r, arch); err != nil {
@@ -170,24 +171,42 @@ func (b *sbom) cLibraries(arch string, seccomp bool) ([]string, error) {
 	if arch == "arm" {
 		debian = "armhf"
 	}
-	args := []string{"-W", "-f", "${db:Status-Status} ${Package} ${Version}\n", "libc6-dev:" + debian, "libc6-dev-" + debian + "-cross"}
+	names := []string{"libc6-dev:" + debian, "libc6-dev-" + debian + "-cross"}
 	if seccomp {
-		args = append(args, "libseccomp-dev:"+debian)
+		names = append(names, "libseccomp-dev:"+debian)
 	}
-	// For patterns without a match, dpkg-query prints nothing and fails.
-	out, err := exec.Command("dpkg-query", args...).Output()
-	if len(out) == 0 {
-		return nil, fmt.Errorf("the versions of the C libraries: dpkg-query: %w", err)
+	versions, err := b.installed(names...)
+	if err != nil {
+		return nil, fmt.Errorf("the versions of the C libraries for %s (scripts/deps %s installs them): %w", arch, arch, err)
 	}
 	var libraries []string
-	for line := range strings.Lines(string(out)) {
-		words := strings.Fields(line)
-		if len(words) != 3 || words[0] != "installed" {
-			continue
-		}
-		name, _, _ := strings.Cut(words[1], "-dev")
-		url := fmt.Sprintf("pkg:deb/debian/%s@%s?arch=%s", name, strings.ReplaceAll(words[2], "+", "%2B"), debian)
-		libraries = append(libraries, b.library(name, words[2], url))
+	for _, pkg := range slices.Sorted(maps.Keys(versions)) {
+		name, _, _ := strings.Cut(pkg, "-dev")
+		url := fmt.Sprintf("pkg:deb/debian/%s@%s?arch=%s", name, strings.ReplaceAll(versions[pkg], "+", "%2B"), debian)
+		libraries = append(libraries, b.library(name, versions[pkg], url))
 	}
 	return libraries, nil
+}
+
+// installedFunc returns the versions of those Debian packages that are installed, by name without
+// the architecture. It fails if there is none.
+type installedFunc func(names ...string) (map[string]string, error)
+
+// dpkgInstalled is the installedFunc of this machine.
+func dpkgInstalled(names ...string) (map[string]string, error) {
+	// dpkg-query also fails if only some of the names are unknown.
+	out, err := exec.Command("dpkg-query", append([]string{"-W", "-f", "${db:Status-Status} ${Package} ${Version}\n"}, names...)...).Output()
+	if len(out) == 0 {
+		return nil, fmt.Errorf("dpkg-query: %w", err)
+	}
+	versions := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		if words := strings.Fields(line); len(words) == 3 && words[0] == "installed" {
+			versions[words[1]] = words[2]
+		}
+	}
+	if len(versions) == 0 {
+		return nil, fmt.Errorf("none of %s is installed", strings.Join(names, ", "))
+	}
+	return versions, nil
 }
