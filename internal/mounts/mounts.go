@@ -1,23 +1,21 @@
-// Package mounts lists mount points.
+// Package mounts lists mount points, and notices disks that are missing.
 //
+//	err := mounts.CheckPresent("/mnt/ssd/skiff")	// before anything is written there
 //	points, err := mounts.At("/var/lib/skiff")	// /var/lib/skiff/pods/…/volumes/…
 package mounts
 
 import (
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/moby/sys/mountinfo"
 )
 
 // At returns the mount points at and below directories, in the order in which they were mounted. Their names begin
 // with those of the directories, even if these lead through symbolic links, which the kernel's list does not have.
 func At(dirs ...string) ([]string, error) {
-	infos, err := mountinfo.GetMounts(nil)
+	infos, err := list()
 	if err != nil {
-		return nil, fmt.Errorf("list mounts: %w", err)
+		return nil, err
 	}
 	all := make([]string, len(infos))
 	for i, m := range infos {
