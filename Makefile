@@ -75,6 +75,10 @@ test: root build ## lint, unit, integration and end-to-end tests; needs root
 test-all: ## all tests, including the slow ones; needs root, takes several hours
 	@scripts/test-all
 
+.PHONY: test-fresh
+test-fresh: root ## make check and make test on the last commit, in a new Debian that has nothing but Go; needs root, takes over an hour
+	@scripts/fresh
+
 .PHONY: test-race
 test-race: ## test the packages with the most shared memory under the race detector
 	CGO_ENABLED=1 go test -race ./store/... ./scheduler/... ./proxy/... ./server/api ./server/reconcile/... ./agent/kubelet/pod

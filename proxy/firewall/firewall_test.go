@@ -17,7 +17,7 @@ func run(t *testing.T, command string) string {
 	t.Helper()
 	args := strings.Fields(command)
 	if _, err := exec.LookPath(args[0]); err != nil {
-		t.Skipf("%s is not installed", args[0])
+		t.Skipf("%s is not installed; run scripts/deps --tests", args[0])
 	}
 	out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 func TestTool(t *testing.T) {
 	nft, err := exec.LookPath("nft")
 	if err != nil {
-		t.Skip("nft is not installed; scripts/deps --peers installs it")
+		t.Skip("nft is not installed; scripts/deps --tests installs it")
 	}
 	inNamespace(t)
 	newTable(t, service.Rules{frontend("10.43.0.1:80", service.TCP): backend("10.42.0.5:8080", "10.42.0.6:8080")})
