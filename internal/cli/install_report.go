@@ -40,6 +40,7 @@ func reportInstalled(c *cli.Context, done *install.Result) error {
 	if url := done.State.Dashboard; url != "" {
 		fmt.Fprintf(out, "  in a browser:      %s\n", url)
 	}
+	fmt.Fprint(out, keepPassphrase(program))
 	line, err := nextBox(c, done)
 	if err != nil {
 		return fmt.Errorf("install: skiff is ready, but could not create a token for the next box: %w", err)
@@ -56,6 +57,16 @@ func nextSteps(program, kubeconfig string) string {
   the pods:          %[1]s kubectl get pods -A
   your own kubectl:  export KUBECONFIG=%[2]s
 `, program, kubeconfig)
+}
+
+// keepPassphrase returns what must be done while the box still works.
+func keepPassphrase(program string) string {
+	return fmt.Sprintf(`
+Backups of the cluster cannot be restored without their passphrase, and do not contain the data in volumes.
+Print the passphrase now, and keep it somewhere else than on this box:
+
+  %s backup passphrase
+`, program)
 }
 
 // runs describes a process that is ready.

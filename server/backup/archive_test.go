@@ -137,7 +137,7 @@ func TestScheduler(t *testing.T) {
 		cluster := "a"
 		run := func(node string, d time.Duration) {
 			k := backup.NewScheduler(backup.Config{
-				Storage: place, Node: node, Cluster: cluster, Interval: 12 * time.Hour, Keep: 5, Log: slog.New(slog.DiscardHandler),
+				Storage: place, Origin: backup.Origin{Node: node, Cluster: cluster, Store: "s"}, Interval: 12 * time.Hour, Keep: 5, Log: slog.New(slog.DiscardHandler),
 				Revision: func() int64 { revision++; return revision },
 				Write: func(_ context.Context, w io.Writer) error {
 					_, err := io.WriteString(w, "x")
@@ -194,13 +194,13 @@ func TestScheduler(t *testing.T) {
 		if after := ages("one"); after[4] > time.Hour {
 			t.Errorf("an hour after the disk has space again, the newest backup is %v old", after[4])
 		}
-		run("two", 13*time.Hour)
+		run("two", time.Hour)
 		if len(ages("two")) != 1 || len(ages("one")) != 5 {
 			t.Errorf("backups of the other server %v, of the first %v", ages("two"), ages("one"))
 		}
 		// A server of another cluster has the same name and an older state.
 		cluster, revision = "b", 0
-		run("one", 13*time.Hour)
+		run("one", time.Hour)
 		if all := ages("one"); len(all) != 6 {
 			t.Errorf("backups of two servers with the same name: %v", all)
 		}

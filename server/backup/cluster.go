@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -71,7 +72,8 @@ func (s *Server) Save(ctx context.Context) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
-	return scheduler.put(ctx)
+	location, _, err := scheduler.put(ctx)
+	return location, err
 }
 
 func (s *Server) scheduler() (*Scheduler, error) {
@@ -80,8 +82,10 @@ func (s *Server) scheduler() (*Scheduler, error) {
 	if err != nil {
 		return nil, fmt.Errorf("backup-to: %w", err)
 	}
+	store := sha256.Sum256([]byte(s.Store.Cluster()))
+	origin := Origin{Node: s.Node, Cluster: s.PKI.ID()[:8], Store: fmt.Sprintf("%.4x", store)}
 	return NewScheduler(Config{
-		Storage: storage, Node: s.Node, Cluster: s.PKI.ID()[:8], Interval: o.Interval, Keep: o.Keep, Log: slog.Default(),
+		Storage: storage, Origin: origin, Interval: o.Interval, Keep: o.Keep, Log: slog.Default(),
 		Write: func(ctx context.Context, w io.Writer) error {
 			write, err := s.prepare("")
 			if err != nil {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/fnv"
@@ -19,9 +20,8 @@ import (
 // Config is the configuration of a Scheduler.
 type Config struct {
 	Storage Storage
-	// Node is the server's name, and Cluster a short ID of its cluster (a-z, 0-9), because several
-	// clusters may share a storage.
-	Node, Cluster string
+	// Origin is this server. The archives of others are never removed.
+	Origin
 	// Interval is the time between two archives, and Keep the number of archives to keep.
 	Interval time.Duration
 	Keep     int
@@ -62,8 +62,8 @@ func (s *Scheduler) Collect(ch chan<- prometheus.Metric) {
 }
 
 const (
-	// overdueDelay is the maximum delay of an overdue archive; half of it is the minimum. A machine
-	// that was off has more urgent work after its start.
+	// overdueDelay is the maximum delay of the first archive, or an overdue one; half of it is the
+	// minimum. A server has more urgent work after its start.
 	overdueDelay = 10 * time.Minute
 	// retryDelay is the delay after a failure.
 	retryDelay = 15 * time.Minute
@@ -118,10 +118,12 @@ func (s *Scheduler) failed(ctx context.Context, err error) {
 	s.cfg.Log.Warn("backup failed, retrying", "to", s.cfg.Storage.URL(""), "err", err)
 }
 
-// own returns this server's archives in the order of their revisions.
+// own returns this server's archives in the order in which they were made.
 func (s *Scheduler) own(ctx context.Context) ([]ArchiveInfo, error) {
 	list, err := List(ctx, s.cfg.Storage)
-	return slices.DeleteFunc(list, func(a ArchiveInfo) bool { return a.Node != s.cfg.Node || a.Cluster != s.cfg.Cluster }), err
+	list = slices.DeleteFunc(list, func(a ArchiveInfo) bool { return a.Origin != s.cfg.Origin })
+	slices.SortStableFunc(list, func(a, b ArchiveInfo) int { return cmp.Compare(a.Number, b.Number) })
+	return list, err
 }
 
 // newest returns the time of the newest archive, zero if there is none.
@@ -138,8 +140,9 @@ func (s *Scheduler) newest(ctx context.Context) (time.Time, error) {
 // wait returns the time until the next archive. Each server has a fixed offset within the interval,
 // so that servers do not all write at the same time, and restarts do not shift the schedule.
 func (c *Config) wait(last, now time.Time) time.Duration {
-	if age := now.Sub(last); !last.IsZero() && (age >= c.Interval || age < 0) {
-		return overdueDelay/2 + rand.N(overdueDelay/2)
+	if age := now.Sub(last); last.IsZero() || age >= c.Interval || age < 0 {
+		delay := min(overdueDelay, c.Interval)
+		return delay/2 + rand.N(delay/2)
 	}
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(c.Node)) // never fails
@@ -152,34 +155,38 @@ func (c *Config) wait(last, now time.Time) time.Duration {
 	return next.Sub(now)
 }
 
-// Make makes an archive now, and removes the oldest ones beyond Config.Keep.
+// Make makes an archive now, and removes the oldest ones beyond Config.Keep. If one cannot be removed, that is
+// only reported: another attempt would add another archive.
 func (s *Scheduler) Make(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
-	if _, err := s.put(ctx); err != nil {
-		return err
-	}
-	list, err := s.own(ctx)
+	_, earlier, err := s.put(ctx)
 	if err != nil {
 		return err
 	}
-	for len(list) > s.cfg.Keep {
-		if err := s.cfg.Storage.Remove(ctx, list[0].Name); err != nil {
-			return fmt.Errorf("remove an old backup: %w", err)
+	for _, old := range earlier[:max(0, len(earlier)+1-s.cfg.Keep)] {
+		if err := s.cfg.Storage.Remove(ctx, old.Name); err != nil && ctx.Err() == nil {
+			s.bad.Inc()
+			s.cfg.Log.Warn("cannot remove an old backup", "at", s.cfg.Storage.URL(old.Name), "err", err)
 		}
-		list = list[1:]
 	}
 	return nil
 }
 
-// put makes an archive, and returns its location.
-func (s *Scheduler) put(ctx context.Context) (string, error) {
-	begin := s.cfg.Clock.Now()
-	name := nameOf(s.cfg.Node, s.cfg.Cluster, s.cfg.Revision(), begin)
-	if err := s.cfg.Storage.Put(ctx, name, func(w io.Writer) error { return s.cfg.Write(ctx, w) }); err != nil {
-		return "", err
+// put makes an archive. It returns its location, and this server's earlier archives, the oldest first.
+func (s *Scheduler) put(ctx context.Context) (location string, earlier []ArchiveInfo, err error) {
+	if earlier, err = s.own(ctx); err != nil {
+		return "", nil, fmt.Errorf("list the earlier backups: %w", err)
 	}
-	s.last.Set(float64(begin.Unix()))
-	s.cfg.Log.Info("backup finished", "at", s.cfg.Storage.URL(name), "took", s.cfg.Clock.Since(begin).Round(time.Millisecond))
-	return s.cfg.Storage.URL(name), nil
+	a := ArchiveInfo{Origin: s.cfg.Origin, Number: 1, Revision: s.cfg.Revision(), Time: s.cfg.Clock.Now()}
+	if len(earlier) > 0 {
+		a.Number = earlier[len(earlier)-1].Number + 1
+	}
+	name := a.fileName()
+	if err := s.cfg.Storage.Put(ctx, name, func(w io.Writer) error { return s.cfg.Write(ctx, w) }); err != nil {
+		return "", nil, err
+	}
+	s.last.Set(float64(a.Time.Unix()))
+	s.cfg.Log.Info("backup finished", "at", s.cfg.Storage.URL(name), "took", s.cfg.Clock.Since(a.Time).Round(time.Millisecond))
+	return s.cfg.Storage.URL(name), earlier, nil
 }

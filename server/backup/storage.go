@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -77,12 +76,21 @@ func Split(location string) (place, name string) {
 // ArchiveInfo describes an archive in a storage.
 type ArchiveInfo struct {
 	File
-	// Node and Cluster identify the server that made the archive. Revision is the revision of the
-	// state, and Time the server's time.
-	Node     string
-	Cluster  string
+	Origin
+	// Number counts the archives of an origin. Unlike revisions and clocks, it never goes back.
+	Number int64
+	// Revision is the revision of the state, and Time the server's time.
 	Revision int64
 	Time     time.Time
+}
+
+// Origin identifies the maker of an archive among all that may share a storage.
+type Origin struct {
+	// Node is the server's name, and Cluster a short ID of its cluster (a-z, 0-9).
+	Node, Cluster string
+	// Store is such an ID of the cluster's store. Each restore makes a new one, while the original may
+	// still run. It is "" in the names of older archives, which have no number either.
+	Store string
 }
 
 const (
@@ -90,24 +98,33 @@ const (
 	timeLayout = "20060102T150405Z"
 )
 
-// nameOf returns the unique name of an archive. The revision precedes the time, because it never
-// decreases, whereas the clock may be set back.
-func nameOf(node, cluster string, revision int64, at time.Time) string {
-	return fmt.Sprintf("%s_%s_%015d_%s%s", node, cluster, revision, at.UTC().Format(timeLayout), extension)
+// fileName returns the unique name of an archive.
+func (a ArchiveInfo) fileName() string {
+	at := a.Time.UTC().Format(timeLayout)
+	if a.Store == "" {
+		return fmt.Sprintf("%s_%s_%015d_%s%s", a.Node, a.Cluster, a.Revision, at, extension)
+	}
+	return fmt.Sprintf("%s_%s_%s_%06d_%d_%s%s", a.Node, a.Cluster, a.Store, a.Number, a.Revision, at, extension)
 }
 
 // parseName parses the name of a regular backup. It reports whether the file is one.
 func parseName(f File) (ArchiveInfo, bool) {
 	parts := strings.Split(strings.TrimSuffix(f.Name, extension), "_")
-	if len(parts) != 4 || !strings.HasSuffix(f.Name, extension) {
+	if len(parts) != 4 && len(parts) != 6 {
 		return ArchiveInfo{}, false
 	}
-	revision, err := strconv.ParseInt(parts[2], 10, 64)
-	at, timeErr := time.Parse(timeLayout, parts[3])
-	return ArchiveInfo{File: f, Node: parts[0], Cluster: parts[1], Revision: revision, Time: at}, errors.Join(err, timeErr) == nil
+	// If a part is malformed, the comparison of the names fails.
+	a := ArchiveInfo{File: f, Origin: Origin{Node: parts[0], Cluster: parts[1]}}
+	if len(parts) == 6 {
+		a.Store = parts[2]
+		a.Number, _ = strconv.ParseInt(parts[3], 10, 64)
+	}
+	a.Revision, _ = strconv.ParseInt(parts[len(parts)-2], 10, 64)
+	a.Time, _ = time.Parse(timeLayout, parts[len(parts)-1])
+	return a, a.fileName() == f.Name
 }
 
-// List returns the archives in a storage, ordered by revision.
+// List returns the archives in a storage, ordered by their times.
 func List(ctx context.Context, p Storage) ([]ArchiveInfo, error) {
 	files, err := p.List(ctx)
 	if err != nil {
@@ -120,7 +137,7 @@ func List(ctx context.Context, p Storage) ([]ArchiveInfo, error) {
 		}
 	}
 	slices.SortFunc(list, func(a, b ArchiveInfo) int {
-		return cmp.Or(cmp.Compare(a.Revision, b.Revision), strings.Compare(a.Name, b.Name))
+		return cmp.Or(a.Time.Compare(b.Time), strings.Compare(a.Name, b.Name))
 	})
 	return list, nil
 }

@@ -44,7 +44,7 @@ func TestInstall(t *testing.T) {
 			b := newInstallable(t, init, nil)
 			files, network := b.Files(), b.host.State()
 			out := b.must(b.downloaded, "install", "--node-label", "disk=ssd")
-			for _, want := range []string{"is ready: https://192.0.2.1:6443", "kubectl get pods -A", "export KUBECONFIG=/etc/skiff/kubeconfig.yaml", " skiff install --server https://192.0.2.1:6443\n"} {
+			for _, want := range []string{"is ready: https://192.0.2.1:6443", "kubectl get pods -A", "skiff backup passphrase\n", "export KUBECONFIG=/etc/skiff/kubeconfig.yaml", " skiff install --server https://192.0.2.1:6443\n"} {
 				if !strings.Contains(out, want) {
 					t.Errorf("the output does not have %q:\n%s", want, out)
 				}
