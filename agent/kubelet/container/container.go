@@ -20,6 +20,8 @@ type Volume struct {
 	Image *runtimeapi.ImageSpec
 	// Device, if set, is the path of a block device. Path is then unused.
 	Device string
+	// Group, if set, is a supplemental group for all containers of the pod.
+	Group *int64
 }
 
 // Features are the optional features of a runtime handler.
@@ -97,6 +99,7 @@ func (n *Node) ContainerConfig(ctx context.Context, r Request) (*runtimeapi.Cont
 	if err != nil {
 		return nil, err
 	}
+	sc.SupplementalGroups = withVolumeGroups(sc.SupplementalGroups, r)
 	if err := n.mapUsers(pod, sc, mounts, r.Features); err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -123,6 +124,21 @@ func groups(pod *corev1.Pod) ([]int64, runtimeapi.SupplementalGroupsPolicy) {
 		policy = runtimeapi.SupplementalGroupsPolicy_Strict
 	}
 	return append(out, p.SupplementalGroups...), policy
+}
+
+// withVolumeGroups adds the groups that the pod's persistent volumes ask for.
+func withVolumeGroups(groups []int64, r Request) []int64 {
+	for i := range r.Pod.Spec.Volumes {
+		v := &r.Pod.Spec.Volumes[i]
+		if v.PersistentVolumeClaim == nil && v.Ephemeral == nil {
+			continue
+		}
+		// A volume that no container uses is not set up.
+		if volume, err := r.Volumes.Volume(r.Pod, v.Name); err == nil && volume.Group != nil && !slices.Contains(groups, *volume.Group) {
+			groups = append(groups, *volume.Group)
+		}
+	}
+	return groups
 }
 
 func (n *Node) seccomp(p *corev1.SeccompProfile) (*runtimeapi.SecurityProfile, error) {

@@ -51,9 +51,6 @@ func (m *Manager) setup(ctx context.Context, pod *corev1.Pod, ips []string, fres
 		m.durations.cgroups.Observe(time.Since(began), "create")
 		m.updateShares()
 	}
-	// ConfigMaps and Secrets may still have to be fetched.
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
-	defer cancel()
 	return m.cfg.Volumes.SetUp(ctx, pod, ips)
 }
 

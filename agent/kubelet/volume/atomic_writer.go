@@ -62,7 +62,10 @@ func writeAtomically(dir string, files map[string]file, group *int64) error {
 	if err := link(dir, files); err != nil {
 		return err
 	}
-	return removeOld(dir, filepath.Base(fresh))
+	if err := removeOld(dir, filepath.Base(fresh)); err != nil {
+		return err
+	}
+	return setVolumeOwnership(dir, group, true) // the links, and the volume itself
 }
 
 // same reports whether the directory contains exactly these files.
@@ -118,7 +121,7 @@ func writeContent(dir string, files map[string]file, group *int64) (string, erro
 			}
 		}
 	}
-	return fresh, setVolumeOwnership(fresh, group, true, "")
+	return fresh, setVolumeOwnership(fresh, group, true)
 }
 
 // link creates the links that the pod sees and removes obsolete ones.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"time"
 
@@ -30,6 +31,8 @@ type drivenVolume struct {
 	plugin string
 	// refresh is when the volume must be refreshed, zero for never.
 	refresh time.Time
+	// ungrouped is set until the files have been handed over to the pod's fsGroup.
+	ungrouped *Source
 }
 
 func (d *drivenVolumes) get(pod types.UID, name string) (drivenVolume, bool) {
@@ -130,18 +133,29 @@ func (m *Manager) setUpDriven(ctx context.Context, pod *corev1.Pod, v *corev1.Vo
 	}
 	defer done()
 	began := time.Now()
-	ready, err := call(ctx, &m.calls, s.Pod.Namespace, s.Dir, func(ctx context.Context) (container.Volume, error) {
-		ready, err := d.SetUp(ctx, s)
-		if err != nil || ready.ReadOnly || s.IsBlock() || !d.ManagesGroup(s) {
-			return ready, err
-		}
-		return ready, setVolumeOwnership(ready.Path, FSGroup(pod), false, policy(pod))
-	})
+	ready, err := call(ctx, &m.calls, s.Pod.Namespace, s.Dir, func(ctx context.Context) (container.Volume, error) { return d.SetUp(ctx, s) })
 	m.operations.observe(d.Name(), "volume_mount", began, err)
 	if err != nil {
 		return 0, &MountError{Message: fmt.Sprintf("MountVolume.SetUp failed for volume %q : %v", s.volumeName(), err), AtLimit: errors.Is(err, ErrAtLimit)}
 	}
-	return m.keepDriven(s, d, drivenVolume{Volume: ready}), nil
+	fresh := drivenVolume{Volume: ready}
+	fresh.Group = annotatedGroup(s.Volume)
+	if !s.IsBlock() && d.ManagesGroup(s) {
+		fresh.ungrouped = s
+	}
+	return m.keepDriven(s, d, fresh), nil
+}
+
+// annotatedGroup returns the group that a persistent volume, which may be nil, gives to its pods.
+func annotatedGroup(pv *corev1.PersistentVolume) *int64 {
+	if pv == nil {
+		return nil
+	}
+	group, err := strconv.ParseInt(pv.Annotations["pv.beta.kubernetes.io/gid"], 10, 64)
+	if err != nil {
+		return nil
+	}
+	return &group
 }
 
 // keepDriven remembers a volume that is set up, and returns the time until it must be refreshed.

@@ -48,7 +48,8 @@ type Driver interface {
 	Name() string
 	// Supports reports whether the driver provides this volume. Dir is not set yet.
 	Supports(s *Source) bool
-	// ManagesGroup reports whether the manager must change the files' group to the pod's fsGroup.
+	// ManagesGroup reports whether the manager must change the files' group to the pod's fsGroup. It is called
+	// after SetUp.
 	ManagesGroup(s *Source) bool
 	// SetUp mounts the volume and returns where it is. It is called once for a pod, and once more after
 	// a restart of the node.

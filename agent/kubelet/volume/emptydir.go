@@ -61,7 +61,7 @@ func (m *Manager) setUpEmptyDir(pod *corev1.Pod, v *corev1.Volume) error {
 	if err := os.Chmod(dir, mode); err != nil {
 		return err
 	}
-	return setVolumeOwnership(dir, FSGroup(pod), false, policy(pod))
+	return setVolumeOwnership(dir, FSGroup(pod), false)
 }
 
 // memoryOptions returns the mount options that limit the size of a tmpfs to the volume's size

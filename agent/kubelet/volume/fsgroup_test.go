@@ -1,6 +1,8 @@
 package volume
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -12,7 +14,6 @@ import (
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/utils/ptr"
 )
 
 // owners returns the mode and group of everything in a directory.
@@ -51,7 +52,7 @@ func TestSetVolumeOwnership(t *testing.T) {
 		}
 	}
 	before := owners(t, foreign)
-	if err := setVolumeOwnership(dir, ptr.To[int64](2000), false, corev1.FSGroupChangeAlways); err != nil {
+	if err := newOwnership(2000, false).change(t.Context(), dir, corev1.FSGroupChangeAlways); err != nil {
 		t.Fatal(err)
 	}
 	want := []string{"/v dgrwxrwxr-x 2000", "/v/dir Lrwxrwxrwx 2000", "/v/file Lrwxrwxrwx 2000", "/v/sub dgrwxrwxr-x 2000", "/v/sub/tool -rwxrwxr-x 2000"}
@@ -65,7 +66,7 @@ func TestSetVolumeOwnership(t *testing.T) {
 	if err := os.Chmod(dir+"/sub", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := setVolumeOwnership(dir, ptr.To[int64](2000), false, corev1.FSGroupChangeOnRootMismatch); err != nil {
+	if err := newOwnership(2000, false).change(t.Context(), dir, corev1.FSGroupChangeOnRootMismatch); err != nil {
 		t.Fatal(err)
 	}
 	if got := owners(t, dir); got[3] != "/v/sub drwx------ 2000" {
@@ -73,8 +74,28 @@ func TestSetVolumeOwnership(t *testing.T) {
 	}
 }
 
-// TestInterruptedOwnership checks that OnRootMismatch continues a change that has failed or was interrupted.
+// TestInterruptedOwnership checks that OnRootMismatch continues a change that was interrupted.
 func TestInterruptedOwnership(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "sub"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	o := newOwnership(int64(os.Getgid()), false)
+	if err := o.change(ended, dir, corev1.FSGroupChangeOnRootMismatch); !errors.Is(err, context.Canceled) {
+		t.Errorf("after the context has ended: %v", err)
+	}
+	if err := o.change(t.Context(), dir, corev1.FSGroupChangeOnRootMismatch); err != nil {
+		t.Fatal(err)
+	}
+	if got := owners(t, dir); !strings.Contains(got[1], "/sub dgrwxrwxr-x") {
+		t.Errorf("after the second attempt: %q", got)
+	}
+}
+
+// TestRefusedOwnership checks that a file which cannot be changed does not keep a pod from starting.
+func TestRefusedOwnership(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can change groups")
 	}
@@ -83,22 +104,15 @@ func TestInterruptedOwnership(t *testing.T) {
 	if err := os.Mkdir(sub, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := unix.Mount(sub, sub, "", unix.MS_BIND, ""); err != nil {
+	if err := unix.Mount("tmpfs", sub, "tmpfs", unix.MS_RDONLY, ""); err != nil {
 		t.Skipf("mount: %v", err)
 	}
-	if err := unix.Mount("", sub, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {
-		t.Error(err)
+	defer unix.Unmount(sub, 0)
+	o := newOwnership(2000, false)
+	if err := o.change(t.Context(), dir, corev1.FSGroupChangeAlways); err != nil || !errors.Is(o.refused, unix.EROFS) {
+		t.Errorf("error %v, refused %v", err, o.refused)
 	}
-	if err := setVolumeOwnership(dir, ptr.To[int64](2000), false, corev1.FSGroupChangeOnRootMismatch); err == nil {
-		t.Error("no error for a file that cannot be changed")
-	}
-	if err := unix.Unmount(sub, 0); err != nil {
-		t.Fatal(err)
-	}
-	if err := setVolumeOwnership(dir, ptr.To[int64](2000), false, corev1.FSGroupChangeOnRootMismatch); err != nil {
-		t.Fatal(err)
-	}
-	if got := owners(t, dir); !strings.HasSuffix(got[1], "/sub dgrwxrwxr-x 2000") {
-		t.Errorf("after the second attempt: %q", got)
+	if got := owners(t, dir); !strings.HasSuffix(got[0], " 2000") {
+		t.Errorf("the rest was not changed: %q", got)
 	}
 }

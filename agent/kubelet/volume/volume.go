@@ -6,6 +6,7 @@
 //
 //	volumes/kubernetes.io~configmap/NAME      a volume
 //	volume-subpaths/VOLUME/CONTAINER/INDEX    a bind mount of a subPath
+//	mounted/VOLUME                            not upstream's: fsGroup has been applied since the boot
 //
 // SetUp is idempotent. It also updates ConfigMaps, Secrets and tokens in running pods. There is no
 // state on disk besides the files themselves. After a crash, SetUp creates what is missing, and
@@ -47,7 +48,7 @@ type Config struct {
 	// NodeLabels returns the node's labels. If it is nil, persistent volumes are not checked for their node
 	// affinity.
 	NodeLabels func() (map[string]string, error)
-	// Node provides the node's data for the downward API.
+	// Node provides the node's data for the downward API, and records events.
 	Node *container.Node
 	Log  *slog.Logger
 }
@@ -60,6 +61,8 @@ type Manager struct {
 	drivers []Driver
 	driven  drivenVolumes
 	calls   calls
+	// handovers has a lock for each volume whose group is being changed.
+	handovers Locks
 
 	operations operations
 }
@@ -81,11 +84,29 @@ func (m *MountError) Error() string { return m.Message }
 // SetUp creates the pod's missing volumes and updates the content of existing ones. Like upstream's kubelet, it ignores
 // volumes that no container uses, which may not even exist. It returns how
 // long the result is valid: until a token must be renewed, or 0 for no limit. podIPs may be empty
-// if the pod has no addresses yet.
+// if the pod has no addresses yet. It gives up after two minutes, except while it applies fsGroup.
 func (m *Manager) SetUp(ctx context.Context, pod *corev1.Pod, podIPs []string) (time.Duration, error) {
 	if err := os.MkdirAll(m.dir(pod.UID), 0o750); err != nil {
 		return 0, fmt.Errorf("create pod directory: %w", err)
 	}
+	good, err := m.mountAll(ctx, pod, podIPs)
+	if err != nil {
+		return good, err
+	}
+	began := time.Now()
+	err = m.handOverAll(ctx, pod)
+	if took := time.Since(began).Truncate(time.Second); good > 0 {
+		good = max(good-took, time.Nanosecond)
+	}
+	return good, err
+}
+
+// mountTimeout limits one attempt to mount a pod's volumes, which includes fetching ConfigMaps and Secrets.
+const mountTimeout = 2 * time.Minute
+
+func (m *Manager) mountAll(ctx context.Context, pod *corev1.Pod, podIPs []string) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, mountTimeout)
+	defer cancel()
 	var good time.Duration
 	var errs []error
 	room, used := maxContent, usedVolumes(pod)

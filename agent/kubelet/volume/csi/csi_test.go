@@ -319,12 +319,8 @@ func TestGroup(t *testing.T) {
 			}
 			s := n.source("a", persistentVolume(func(s *corev1.PersistentVolumeSpec) { s.CSI.FSType = tc.fsType }), nil)
 			s.Pod.Spec.SecurityContext = &corev1.PodSecurityContext{FSGroup: &group}
-			v := n.setUp(s)
-			info, err := os.Stat(v.Path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if changed := info.Mode()&os.ModeSetgid != 0; changed != tc.change {
+			n.setUp(s)
+			if changed := n.ManagesGroup(s); changed != tc.change {
 				t.Errorf("changed by the kubelet: %v, want %v", changed, tc.change)
 			}
 			if got := n.driver.published.VolumeCapability.GetMount().VolumeMountGroup; (got != "") != tc.driver {

@@ -101,6 +101,8 @@ func (*Plugin) Supports(s *volume.Source) bool {
 	return s.Volume != nil && s.Volume.Spec.CSI != nil || s.Inline != nil && s.Inline.CSI != nil
 }
 
-// ManagesGroup implements volume.Driver. Who changes the files' group depends on the CSI driver, so SetUp
-// does it.
-func (*Plugin) ManagesGroup(*volume.Source) bool { return false }
+// ManagesGroup implements volume.Driver. That depends on the CSI driver, which only SetUp asks.
+func (*Plugin) ManagesGroup(s *volume.Source) bool {
+	r, _ := readRecord(s.Dir) // SetUp has just read or written it
+	return r != nil && r.Group != ""
+}

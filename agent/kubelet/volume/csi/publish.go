@@ -105,20 +105,18 @@ func (p *Plugin) tokens(ctx context.Context, pod *corev1.Pod, requests []storage
 	return string(b), err
 }
 
-// applyGroup changes the files' group to the pod's fsGroup, unless the driver does that or its policy
+// decideGroup records that the kubelet applies the pod's fsGroup, unless the driver does that or its policy
 // forbids it.
-func (p *Plugin) applyGroup(ctx context.Context, q *request) error {
+func (q *request) decideGroup(ctx context.Context) error {
+	q.record.Group = ""
 	if q.block || volume.FSGroup(q.Pod) == nil || isReadOnly(q.Source) || !q.wantsGroup() {
 		return nil
 	}
 	managed, err := q.driver.can(ctx, csipb.NodeServiceCapability_RPC_VOLUME_MOUNT_GROUP)
-	if err != nil || managed {
-		return err
+	if err == nil && !managed {
+		q.record.Group = "true"
 	}
-	if err := volume.ApplyFSGroup(q.target, q.Pod); err != nil {
-		return fmt.Errorf("applyFSGroup failed for vol %s: %w", q.record.Handle, err)
-	}
-	return nil
+	return err
 }
 
 // wantsGroup reports whether the driver's policy lets the kubelet change the files' group.

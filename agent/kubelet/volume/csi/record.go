@@ -3,8 +3,6 @@ package csi
 import (
 	"os"
 	"path/filepath"
-	"strings"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -35,7 +33,9 @@ type record struct {
 	Republish string `json:"republish,omitempty"`
 	// Size is the size of the volume that this node knows.
 	Size string `json:"size,omitempty"`
-	// Done is the value of mountsID when staging or publishing was complete, "" before.
+	// Group is "true" if the kubelet applies the pod's fsGroup.
+	Group string `json:"group,omitempty"`
+	// Done is the value of volume.MountsID when staging or publishing was complete, "" before.
 	Done string `json:"done,omitempty"`
 }
 
@@ -54,15 +54,7 @@ func readRecord(dir string) (*record, error) {
 func (r *record) volume() corev1.UniqueVolumeName { return volumes.CSIName(r.Driver, r.Handle) }
 
 // isDone reports whether staging or publishing was complete, and the mounts still exist.
-func (r *record) isDone() bool { return r != nil && r.Done == mountsID() }
-
-// mountsID changes when the mounts that drivers have made disappear: after a reboot, and in a new mount
-// namespace, as a container has after a restart.
-var mountsID = sync.OnceValue(func() string {
-	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	ns, _ := os.Readlink("/proc/self/ns/mnt")
-	return strings.TrimSpace(string(boot)) + "/" + ns
-})
+func (r *record) isDone() bool { return r != nil && r.Done == volume.MountsID() }
 
 // eachRecord calls fn with the directories and records of all volumes of pods.
 func (p *Plugin) eachRecord(fn func(dir string, r *record)) error {

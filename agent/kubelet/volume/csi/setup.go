@@ -62,13 +62,13 @@ func (p *Plugin) SetUp(ctx context.Context, s *volume.Source) (container.Volume,
 	if err := p.publish(ctx, q); err != nil {
 		return container.Volume{}, err
 	}
-	if err := p.applyGroup(ctx, q); err != nil {
+	if err := q.decideGroup(ctx); err != nil {
 		return container.Volume{}, err
 	}
 	if err := p.expand(ctx, q); err != nil {
 		return container.Volume{}, err
 	}
-	q.record.Done = mountsID()
+	q.record.Done = volume.MountsID()
 	if err := q.record.write(s.Dir); err != nil {
 		return container.Volume{}, err
 	}

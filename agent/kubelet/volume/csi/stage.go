@@ -6,6 +6,8 @@ import (
 	"os"
 
 	csipb "github.com/container-storage-interface/spec/lib/go/csi"
+
+	"skiff/agent/kubelet/volume"
 )
 
 // stage prepares a persistent volume for all pods on the node, if the driver needs that and it was not
@@ -44,7 +46,7 @@ func (p *Plugin) stage(ctx context.Context, q *request) error {
 	if err != nil {
 		return fmt.Errorf("the driver cannot stage the volume: %w", err)
 	}
-	r.Done = mountsID()
+	r.Done = volume.MountsID()
 	return r.write(q.stagingRecord)
 }
 
