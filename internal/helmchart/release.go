@@ -60,6 +60,7 @@ var ErrMissing = errors.New("does not exist")
 // NewTarget returns a Release that is only complete enough to be uninstalled.
 func NewTarget(c *Chart) *Release {
 	r := &Release{Name: c.Name, Namespace: c.ReleaseNamespace(), Driver: cmp.Or(c.Spec.Driver, "secret"), Timeout: DefaultTimeout}
+	r.TakeOwnership = c.Spec.TakeOwnership
 	if timeout, err := time.ParseDuration(c.Spec.Timeout); err == nil && timeout > 0 {
 		r.Timeout = min(timeout, 24*time.Hour)
 	}
@@ -81,7 +82,7 @@ func NewRelease(c *Chart, overrides Settings, objects Objects) (*Release, error)
 		Chart: s.Chart, Repo: s.Repo, Version: s.Version, Content: s.ChartContent,
 		CA: []byte(s.RepoCA), PassCredentials: s.AuthPassCredentials, Insecure: s.InsecureSkipTLSVerify, PlainHTTP: s.PlainHTTP,
 	}
-	r.Set, r.TakeOwnership, r.CreateNamespace = s.Set, s.TakeOwnership, s.CreateNamespace
+	r.Set, r.CreateNamespace = s.Set, s.CreateNamespace
 	r.FailurePolicy = cmp.Or(overrides.FailurePolicy, s.FailurePolicy)
 	r.ServerSide = cmp.Or(overrides.ServerSide, s.ServerSide, "auto")
 	r.ForceConflicts = *cmp.Or(overrides.ForceConflicts, s.ForceConflicts, new(true))

@@ -45,6 +45,8 @@ type Result struct {
 	Images   []string
 	// Warnings are those of the API server.
 	Warnings []string
+	// Kept says why objects stay that Helm would have deleted. The keys are like "Secret shop/password".
+	Kept map[string]string
 }
 
 // Failure says why Helm could not do its task.

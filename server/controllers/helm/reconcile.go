@@ -159,6 +159,7 @@ func (r *reconciler) run(ctx context.Context, chart *helmchart.Chart, release *h
 	for _, warning := range result.Warnings {
 		r.event(chart, corev1.EventTypeWarning, "Warning", warning)
 	}
+	r.reportKept(chart, result.Kept)
 	if err == nil || ctx.Err() != nil {
 		r.failures.Delete(reconcile.Key(chart))
 		return result, 0, ctx.Err()

@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -108,6 +110,24 @@ func (r *reconciler) reportFailure(ctx context.Context, chart *helmchart.Chart, 
 		r.event(chart, corev1.EventTypeWarning, f.Reason, message)
 	}
 	return err
+}
+
+// maxKept limits the objects that an event names.
+const maxKept = 20
+
+// reportKept records a single event, because further ones about the same chart may be dropped.
+func (r *reconciler) reportKept(chart *helmchart.Chart, kept map[string]string) {
+	if len(kept) == 0 {
+		return
+	}
+	var list []string
+	for _, name := range slices.Sorted(maps.Keys(kept)) {
+		list = append(list, name+" ("+kept[name]+")")
+	}
+	if more := len(list) - maxKept; more > 0 {
+		list = append(list[:maxKept], fmt.Sprintf("and %d more", more))
+	}
+	r.event(chart, corev1.EventTypeWarning, "ObjectsKept", printable.Text("Not deleted: "+strings.Join(list, ", ")+". Delete them yourself if you no longer need them"))
 }
 
 func (r *reconciler) event(chart *helmchart.Chart, eventType, reason, message string) {

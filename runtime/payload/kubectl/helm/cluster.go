@@ -38,6 +38,7 @@ type cluster struct {
 	discovery discovery.CachedDiscoveryInterface
 	mapper    meta.RESTMapper
 	warnings  warnings
+	kept      kept
 }
 
 func connect(socket *os.File, release *helmchart.Release) (*cluster, error) {
@@ -49,7 +50,7 @@ func connect(socket *os.File, release *helmchart.Release) (*cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to the server: %w", err)
 	}
-	c := &cluster{release: release, helm: action.NewConfiguration()}
+	c := &cluster{release: release, helm: action.NewConfiguration(), kept: kept{}}
 	c.config = &rest.Config{Host: "http://skiff", Transport: transport, QPS: -1, UserAgent: "helm/skiff", WarningHandler: &c.warnings}
 	if c.client, err = kubernetes.NewForConfig(c.config); err != nil {
 		return nil, err
@@ -61,7 +62,7 @@ func connect(socket *os.File, release *helmchart.Release) (*cluster, error) {
 		return nil, err
 	}
 	c.records = &records{Driver: c.helm.Releases.Driver, c: c}
-	c.helm.KubeClient, c.helm.Releases.Driver = kubeClient{kube.New(c), release}, c.records
+	c.helm.KubeClient, c.helm.Releases.Driver = kubeClient{kube.New(c), c}, c.records
 	return c, nil
 }
 

@@ -77,8 +77,8 @@ func (c *cluster) plan(last *release.Release) (step, string) {
 	return nil, ""
 }
 
-// failurePolicy only returns reinstall for a release that has worked if the user has asked for it: that deletes its
-// volume claims, and a typo or a webhook that is down is enough to fail an upgrade.
+// failurePolicy only returns reinstall for a release that has worked if the user has asked for it: that stops its
+// pods and deletes its Secrets, and a typo or a webhook that is down is enough to fail an upgrade.
 func (c *cluster) failurePolicy() string {
 	if c.release.FailurePolicy != "" {
 		return c.release.FailurePolicy

@@ -11,15 +11,12 @@ import (
 
 	"helm.sh/helm/v4/pkg/kube"
 	releaseutil "helm.sh/helm/v4/pkg/release/v1/util"
-	"k8s.io/cli-runtime/pkg/resource"
-
-	"skiff/internal/helmchart"
 )
 
 // kubeClient adapts Helm's client to what the controller of k3s does.
 type kubeClient struct {
 	*kube.Client
-	release *helmchart.Release
+	*cluster
 }
 
 // Build leaves kinds that are no longer served out of stored manifests, which are those that Helm does
@@ -55,7 +52,7 @@ func isUnserved(err error) bool {
 // GetWaiterWithOptions returns a waiter for hooks, deletions and definitions, whatever the strategy.
 func (c kubeClient) GetWaiterWithOptions(_ kube.WaitStrategy, options ...kube.WaitOption) (kube.Waiter, error) {
 	all, err := c.Client.GetWaiterWithOptions(kube.StatusWatcherStrategy, options...)
-	return definitionWaiter{all}, err
+	return waiter{all, c.kept}, err
 }
 
 // GetWaiter is like GetWaiterWithOptions.
@@ -63,11 +60,22 @@ func (c kubeClient) GetWaiter(strategy kube.WaitStrategy) (kube.Waiter, error) {
 	return c.GetWaiterWithOptions(strategy)
 }
 
-type definitionWaiter struct{ kube.Waiter }
+type waiter struct {
+	kube.Waiter
+	kept kept
+}
+
+// WaitForDelete does not wait for objects that are kept.
+func (w waiter) WaitForDelete(all kube.ResourceList, timeout time.Duration) error {
+	if all = all.Difference(all.Filter(w.kept.has)); len(all) == 0 {
+		return nil
+	}
+	return w.Waiter.WaitForDelete(all, timeout)
+}
 
 // Wait only waits for custom resource definitions, whose objects may be next.
-func (w definitionWaiter) Wait(all kube.ResourceList, timeout time.Duration) error {
-	definitions := all.Filter(func(r *resource.Info) bool { return r.Mapping.GroupVersionKind.Kind == "CustomResourceDefinition" })
+func (w waiter) Wait(all kube.ResourceList, timeout time.Duration) error {
+	definitions := all.Filter(isDefinition)
 	if len(definitions) == 0 {
 		return nil
 	}

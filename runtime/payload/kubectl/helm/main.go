@@ -79,7 +79,7 @@ func run(ctx context.Context, result *helmchart.Result) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { result.Warnings = c.warnings.list() }()
+	defer func() { result.Warnings, result.Kept = c.warnings.list(), c.kept }()
 	if request.Uninstall != nil {
 		return c.uninstall()
 	}

@@ -5,13 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
-	"helm.sh/helm/v4/pkg/kube"
 	releaser "helm.sh/helm/v4/pkg/release"
 	release "helm.sh/helm/v4/pkg/release/v1"
 	"helm.sh/helm/v4/pkg/storage/driver"
-	"k8s.io/apimachinery/pkg/api/meta"
-	"k8s.io/cli-runtime/pkg/resource"
 )
 
 // Helm keeps its records in the release's namespace, whose tenant can forge them, and this process acts on them
@@ -24,6 +22,8 @@ type records struct {
 	c *cluster
 	// uninstalling is set while the hooks of records can run.
 	uninstalling bool
+	// installed is the time of the release's first revision, zero if there is none.
+	installed time.Time
 }
 
 // Query implements driver.Queryor.
@@ -32,6 +32,7 @@ func (r *records) Query(labels map[string]string) ([]releaser.Releaser, error) {
 	for _, one := range all {
 		record, want := one.(*release.Release), r.c.release
 		record.Name, record.Namespace = want.Name, want.Namespace
+		r.installed = record.Info.FirstDeployed
 		if digest := deleteHooksDigest(record); r.uninstalling && digest != "" && digest != want.DeleteHooks {
 			record.Hooks = nil
 			r.c.warnings.HandleWarningHeader(0, "", "hooks for the deletion are left out in revisions where they differ from those that Skiff has deployed last")
@@ -54,19 +55,4 @@ func deleteHooksDigest(r *release.Release) string {
 	}
 	text, _ := json.Marshal(hooks) // plain data
 	return fmt.Sprintf("%x", sha256.Sum256(text))
-}
-
-// Update only deletes objects that name the release as their owner. Helm itself checks that when it uninstalls.
-func (c kubeClient) Update(originals, targets kube.ResourceList, options ...kube.ClientUpdateOption) (*kube.Result, error) {
-	originals = originals.Filter(func(o *resource.Info) bool { return targets.Contains(o) || c.owns(o) })
-	return c.Client.Update(originals, targets, options...)
-}
-
-func (c kubeClient) owns(o *resource.Info) bool {
-	live, err := resource.NewHelper(o.Client, o.Mapping).Get(o.Namespace, o.Name)
-	if err != nil {
-		return false // Helm skips these, too
-	}
-	annotations, _ := meta.NewAccessor().Annotations(live) // without them, it has no owner
-	return annotations["meta.helm.sh/release-name"] == c.release.Name && annotations["meta.helm.sh/release-namespace"] == c.release.Namespace
 }
