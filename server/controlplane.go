@@ -30,6 +30,7 @@ import (
 	"skiff/internal/pki"
 	"skiff/internal/tunnelproto"
 	"skiff/internal/upgrade"
+	"skiff/internal/volumeapi"
 	"skiff/server/adminapi"
 	"skiff/server/admission"
 	"skiff/server/admission/plugins"
@@ -68,6 +69,7 @@ import (
 	"skiff/server/registry/resource"
 	"skiff/server/staticfiles"
 	"skiff/server/tunnel"
+	"skiff/server/volumeadmin"
 	"skiff/store"
 )
 
@@ -287,6 +289,7 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 
 		membership.Path:            &membership.Members{Store: cp.state.store, Self: cp.cfg.NodeName, Removed: cp.memberRemoved},
 		staticfiles.Path:           cp.cfg.staticFiles(),
+		volumeadmin.Path:           &volumeadmin.Server{Client: cp.admin, Nodes: volumeapi.Client{Nodes: cp.nodes}},
 		backup.Path:                cp.backup(),
 		SettingsPath:               adminapi.Handler(cp.settings),
 		carotation.Path:            cp.caRotation,

@@ -17,13 +17,13 @@ import (
 
 	"skiff/internal/apiclient"
 	"skiff/internal/clusterinfo"
+	"skiff/internal/volumeapi"
 	"skiff/scheduler"
 	"skiff/server/authz/bootstrap"
 	"skiff/server/controllers"
 	clusterinfocontroller "skiff/server/controllers/clusterinfopublisher"
 	certificatecontroller "skiff/server/controllers/csrsigning"
 	"skiff/server/controllers/kubernetesservice"
-	"skiff/server/controllers/localvolume"
 	"skiff/server/controllers/nodeipam"
 	"skiff/server/crd"
 	"skiff/server/reconcile"
@@ -138,7 +138,7 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 	if err != nil {
 		return nil, err
 	}
-	var localVolumes localvolume.Nodes
+	var localVolumes volumeapi.Nodes
 	if !cfg.Disabled("local-storage") {
 		localVolumes = l.nodes
 	}

@@ -14,6 +14,7 @@ import (
 	"skiff/agent/kubelet/eviction"
 	"skiff/agent/kubelet/image"
 	"skiff/agent/kubelet/image/provider"
+	"skiff/agent/kubelet/localvolume"
 	"skiff/agent/kubelet/resourcemanager"
 	"skiff/internal/tlsconfig"
 )
@@ -56,8 +57,8 @@ type Config struct {
 	// DataDir is the kubelet's data directory. It contains pods/ (volumes of pods), volumes/ (persistent
 	// volumes), logs/pods/, logs/containers/, static-pods/ (manifests) and records. It must not be on a tmpfs.
 	DataDir string
-	// VolumeDirs are other directories for persistent volumes, which storage classes can select.
-	VolumeDirs []string
+	// Volumes configures the local persistent volumes.
+	Volumes localvolume.Options
 
 	// FileCheckFrequency is how often manifests that are symbolic links are read again (0: 20 s).
 	FileCheckFrequency time.Duration

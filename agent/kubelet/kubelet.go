@@ -196,6 +196,7 @@ func (k *Kubelet) Run(ctx context.Context) error {
 	k.eviction.Observe(ctx)
 	for _, run := range []func(context.Context) error{
 		k.pods.Run, k.nodeStatus.run, k.nodeLease.run, k.watchPods, k.resyncOnRecovery, k.rotator.Run, k.runPlugins, k.runDevices, k.eviction.Run, k.imageCollector.Run,
+		k.localVolumes.Run,
 	} {
 		g.Go(func() error { return ignoreCanceled(ctx, run(ctx)) })
 	}
@@ -243,17 +244,18 @@ func (k *Kubelet) makeManagers() {
 	changed := func(uid types.UID) { k.pods.ConfigChanged(uid) }
 	k.trustBundles = trustbundle.New(k.deps.Client, changed)
 	k.certificates = podcertificate.New(podcertificate.Config{Client: k.deps.Client, Node: k.node.get, Changed: changed, Warn: node.Warn, Log: k.log})
+	k.localVolumes = localvolume.New(localvolume.Config{
+		Options: k.cfg.Volumes, DataDir: k.cfg.DataDir, Node: k.cfg.NodeName, Log: k.log,
+		InUse: func(path string) bool { return k.volumes.InUse(path) },
+		Warn: func(reason, message string) {
+			k.log.Warn("local volumes need attention", "reason", reason, "message", message)
+			k.events.node(corev1.EventTypeWarning, reason, message)
+		},
+	})
 	k.volumes = volume.New(volume.Config{
 		PodsDir: k.podsDir(), Objects: k.objects, Tokens: tokens, Claims: claims, HostPath: k.rootDir.Locate,
 		Mounter: volume.HostMounter{}, Node: node, Log: k.log, TrustBundles: k.trustBundles, PodCertificates: k.certificates,
-		Drivers: []volume.Driver{nfs.New(), k.iscsi, k.csi}, NodeLabels: k.node.labels,
-	})
-	k.localVolumes = localvolume.New(localvolume.Config{
-		Dir: filepath.Join(k.cfg.DataDir, "volumes"), OtherDirs: k.cfg.VolumeDirs, InUse: k.volumes.InUse, Log: k.log,
-		Warn: func(message string) {
-			k.log.Warn("the sizes of volumes are not enforced", "reason", message)
-			k.events.node(corev1.EventTypeWarning, "VolumeSizesNotEnforced", message)
-		},
+		Drivers: []volume.Driver{nfs.New(), k.iscsi, k.csi}, NodeLabels: k.node.labels, LocalVolume: k.localVolumes.Locate,
 	})
 	k.rotator = logs.NewRotator(logs.RotatorConfig{
 		MaxSize: k.cfg.Options.LogMaxSize, MaxFiles: k.cfg.Options.LogMaxFiles, Runtime: k.deps.Runtime, Log: k.log,

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/kubelet"
+	"skiff/agent/kubelet/localvolume"
 	"skiff/internal/clusterinfo"
 	"skiff/internal/hostnet"
 	"skiff/internal/tlsconfig"
@@ -33,9 +34,8 @@ type Options struct {
 	Taints []corev1.Taint
 	// Cloud is for nodes that a cloud controller manager initializes.
 	Cloud kubelet.CloudConfig
-	// VolumeDirs are directories for volumes that storage classes can select, in addition to the one in
-	// the data directory.
-	VolumeDirs []string
+	// Volumes configures the local persistent volumes.
+	Volumes localvolume.Options
 	// Kubelet holds the options that upstream's kubelet has, too.
 	Kubelet kubelet.Options
 	// TLS configures the node's API.
@@ -58,7 +58,7 @@ func (o Options) ConfigFor(dataDir, name string, ips []netip.Addr, info clusteri
 		ReservedPorts: ReservedPorts(info.Overlay, portsOf(info.Servers)...),
 		Logger:        slog.Default(),
 		Kubelet: kubelet.Config{
-			NodeName: name, NodeIPs: ips, Labels: o.Labels, Taints: o.Taints, Cloud: o.Cloud, VolumeDirs: o.VolumeDirs,
+			NodeName: name, NodeIPs: ips, Labels: o.Labels, Taints: o.Taints, Cloud: o.Cloud, Volumes: o.Volumes,
 			ClusterDNS: info.PodDNS, ClusterDomain: info.ClusterDomain, DataDir: dataDir, Port: kubelet.DefaultPort,
 			LeaseDuration: info.NodeMonitorGracePeriod, Options: o.Kubelet, TLS: o.TLS,
 		},

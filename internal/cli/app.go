@@ -100,6 +100,7 @@ func newApp(stdout, stderr io.Writer) *cli.App {
 			nodeCommand(),
 			certificateCommand(),
 			secretsCommand(),
+			volumeCommand(),
 			backupCommand(),
 			storeCommand(),
 			imagesCommand(),

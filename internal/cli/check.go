@@ -76,7 +76,7 @@ func serverBox(c *cli.Context) (check.Box, error) {
 	}
 	box := check.Box{
 		DataDir: cfg.DataDir, Role: datadir.Server, Overlay: cfg.Overlay, Built: version.Built(), Address: cfg.Address, Interface: cfg.Node.Interface,
-		Node: !cfg.DisableAgent, DNS: !cfg.DisableAgent && !cfg.Disabled("dns"), VolumeDirs: cfg.Node.VolumeDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
+		Node: !cfg.DisableAgent, DNS: !cfg.DisableAgent && !cfg.Disabled("dns"), VolumeDirs: cfg.Node.Volumes.OtherDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
 		Ports:  []check.Port{{At: netip.AddrPortFrom(cfg.BindAddress, uint16(cfg.HTTPSPort)), Or: "choose another --https-port"}},
 		Own:    map[string][]netip.Addr{originOf(c, "node-ip"): cfg.NodeIPs, originOf(c, "bind-address"): {cfg.BindAddress}},
 		Ranges: node.Ranges(string(cfg.Overlay), cfg.ClusterCIDRs, cfg.ServiceCIDRs),
@@ -99,7 +99,7 @@ func agentBox(c *cli.Context) (check.Box, error) {
 	}
 	return check.Box{
 		DataDir: cfg.DataDir, Role: datadir.Agent, Overlay: overlay.VXLAN, Built: version.Built(), Address: cfg.Address, Interface: cfg.Node.Interface,
-		Node: true, DNS: true, VolumeDirs: cfg.Node.VolumeDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
+		Node: true, DNS: true, VolumeDirs: cfg.Node.Volumes.OtherDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
 		Own:   map[string][]netip.Addr{originOf(c, "node-ip"): cfg.NodeIPs, originOf(c, "node-api-address"): {at}},
 		Ports: []check.Port{nodePort(at, "choose another --node-api-address")},
 		Server: func(ctx context.Context) (string, error) {

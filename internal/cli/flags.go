@@ -116,6 +116,8 @@ func nodeFlags() []cli.Flag {
 		listFlag("node-taint", "taint to register the node with, KEY=VALUE:EFFECT"),
 		stringFlag("cloud-provider", "", "external, if a cloud controller manager initializes this node and sets its addresses (default: none)"),
 		listFlag("volume-dir", "directory for volumes on another disk, which storage classes can select"),
+		stringFlag("volume-trash", "7d", "how long the volumes of deleted claims stay in this node's trash, such as 30d or 12h; 0 erases them at once"),
+		stringFlag("volume-trash-min-free", "", "erase the oldest volumes in the trash early while their disk has less free space than this, such as 10% or 2Gi (default: never)"),
 	}, kubeletFlags())
 }
 

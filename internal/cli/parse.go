@@ -243,7 +243,7 @@ func (p *parser) node() node.Options {
 		Labels:                   p.labels("node-label"),
 		Taints:                   p.taints("node-taint"),
 		Cloud:                    p.cloud(),
-		VolumeDirs:               p.directories("volume-dir"),
+		Volumes:                  p.volumes(),
 		Kubelet:                  p.kubelet(),
 	}
 }

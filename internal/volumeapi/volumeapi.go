@@ -1,28 +1,52 @@
-// Package volumeapi defines the requests with which the cluster's leader manages the volumes of the
-// built-in storage class on a node. Each volume is a directory on the node.
+// Package volumeapi defines the requests with which servers manage the volumes of the built-in storage
+// class on a node. Each volume is a directory on the node.
 //
-//	POST   /localVolumes            create a volume, or change its size
-//	DELETE /localVolumes?path=PATH  remove a volume, with empty=true only if it contains nothing
+//	GET  /localVolumes           → Inventory
+//	POST /localVolumes           Request → Response: create a volume, or change its size
+//	POST /localVolumes/delete    Deletion: move a volume to the trash
+//	POST /localVolumes/undelete  Target → Restored: take a volume out of the trash, if it is there
+//	POST /localVolumes/purge     Target: erase a volume that is in the trash
 //
-// Both can be repeated. Errors are plain text.
+// All of them can be repeated. Errors are plain text. Client sends the requests.
 package volumeapi
 
-import "net/http"
+import (
+	"net/http"
+	"time"
 
-// Provisioner is the provisioner of storage classes with such volumes.
-const Provisioner = "skiff.io/local"
+	corev1 "k8s.io/api/core/v1"
+)
 
-// Path is the path of the requests in the node's API.
-const Path = "/localVolumes"
+// Paths in the node's API. Versions without a trash erased a volume on DELETE. They do not know
+// DeletePath, so that their volumes wait for the upgrade.
+const (
+	Path         = "/localVolumes"
+	DeletePath   = Path + "/delete"
+	UndeletePath = Path + "/undelete"
+	PurgePath    = Path + "/purge"
+)
 
 const (
 	// StatusRefused means that the node does not provide such volumes, so that another one may be tried.
 	StatusRefused = http.StatusUnprocessableEntity
 	// StatusBusy means that the volume is in use.
 	StatusBusy = http.StatusConflict
-	// StatusNotEmpty means that the volume was to be removed only if it is empty.
+	// StatusNotEmpty means that the volume was to be deleted only if it is empty.
 	StatusNotEmpty = http.StatusPreconditionFailed
+	// StatusTrashFull means that the namespace gets no new volume until it has less in the trash.
+	StatusTrashFull = http.StatusTooManyRequests
 )
+
+// MaxMessage is the maximum size in bytes of a request, and of a response other than an Inventory. The
+// annotations of each of two objects can have 256 KiB.
+const MaxMessage = 2 << 20
+
+// Record has the objects of a volume, which the node keeps on the volume's disk, so that they can be
+// created again. Either may be nil.
+type Record struct {
+	Claim  *corev1.PersistentVolumeClaim `json:"claim,omitempty"`
+	Volume *corev1.PersistentVolume      `json:"volume,omitempty"`
+}
 
 // Request specifies a volume.
 type Request struct {
@@ -38,6 +62,10 @@ type Request struct {
 	Exists bool `json:"exists,omitempty"`
 	// Source is the path of a volume on the same node whose files are copied into a new volume.
 	Source string `json:"source,omitempty"`
+	// Quota is the storage in bytes that the namespace may request, 0 for no limit. It gets no new volume
+	// while it has more than that in the trash.
+	Quota int64 `json:"quota,omitempty"`
+	Record
 }
 
 // Response is the answer to a Request.
@@ -47,4 +75,57 @@ type Response struct {
 	// Copying is true while the files are copied. The request must be repeated at least every minute, or
 	// the node gives up.
 	Copying bool `json:"copying,omitempty"`
+}
+
+// Target names a volume by the path in its PersistentVolume, or in an Inventory.
+type Target struct {
+	Path string `json:"path"`
+}
+
+// Deletion orders a volume to be deleted.
+type Deletion struct {
+	Target
+	// OnlyEmpty leaves a volume with files alone.
+	OnlyEmpty bool `json:"onlyEmpty,omitempty"`
+	// SkipTrash erases the volume at once.
+	SkipTrash bool `json:"skipTrash,omitempty"`
+	Record
+}
+
+// Restored is a volume that is not in the trash.
+type Restored struct {
+	Target
+	Record
+}
+
+// Inventory is what a node has on its disks.
+type Inventory struct {
+	Volumes []Volume `json:"volumes"`
+	// NoTrash is true if the node erases volumes at once.
+	NoTrash bool `json:"noTrash,omitempty"`
+	// Incomplete is true if a disk is missing or cannot be read.
+	Incomplete bool      `json:"incomplete,omitempty"`
+	Problems   []Problem `json:"problems,omitempty"`
+}
+
+// Volume is a volume on a node's disk.
+type Volume struct {
+	// Name is the name of the PersistentVolume. Namespace and Claim are those of the last claim that had it.
+	Name      string `json:"name"`
+	Namespace string `json:"namespace"`
+	Claim     string `json:"claim"`
+	// Path is the directory with the files.
+	Path string `json:"path"`
+	// Deleted is when the volume was moved to the trash, zero if it is not there.
+	Deleted time.Time `json:"deleted,omitzero"`
+	// Expires is the earliest time at which it is erased, zero if that is unknown.
+	Expires time.Time `json:"expires,omitzero"`
+	// Bytes is the disk space that it takes in the trash, 0 until that is known.
+	Bytes int64 `json:"bytes,omitempty"`
+}
+
+// Problem is something that is wrong, and what to do about it. Both have one line.
+type Problem struct {
+	What string `json:"problem"`
+	Do   string `json:"whatToDo"`
 }

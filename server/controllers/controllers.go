@@ -21,6 +21,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"skiff/internal/informers"
+	"skiff/internal/volumeapi"
 	"skiff/proxy/service"
 	"skiff/server/controllers/apiserviceavailability"
 	"skiff/server/controllers/apiserviceregistration"
@@ -142,7 +143,7 @@ type Deps struct {
 	IsServer func(node string) bool
 	// LocalVolumes sends requests for volumes of the built-in storage class to nodes. It is nil if the class
 	// is disabled.
-	LocalVolumes localvolume.Nodes
+	LocalVolumes volumeapi.Nodes
 	// Upgrade configures upgrades of the cluster.
 	Upgrade upgrade.Config
 	// LeaseCandidates is set if the API serves them, which turns on coordinated leader election.

@@ -149,6 +149,7 @@ var rules = []rule{
 	{"server/join", []string{"server/adminapi", "internal/pki", "store"}, "tokens for agents are Secrets; those for servers are in the store, outside of the API"},
 	{"server/networkpolicyfeed", nil, "the feed reads the cluster through informers, and knows nothing of how nodes enforce policies"},
 	{"server/imagerelay", []string{"internal/nodeutil"}, "the relay decides which node gets an image, and does not interpret its content"},
+	{"server/volumeadmin", []string{"server/adminapi", "internal/nodeutil"}, "volumes are listed and brought back through the API, and that of the nodes"},
 	{"server/staticfiles", nil, "files are served, whatever they contain"},
 	{"server/tunnel", []string{"internal/tunnelproto"}, "a tunnel identifies nodes by name, and does not interpret the data"},
 	{"server/peertls", []string{"internal/pki"}, "servers identify one another by their certificates"},

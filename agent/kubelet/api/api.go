@@ -117,6 +117,7 @@ func (s *Server) routes() {
 	}
 	s.mux.HandleFunc("/stats/summary", s.summary)
 	s.mux.Handle(volumeapi.Path, s.cfg.LocalVolumes)
+	s.mux.Handle(volumeapi.Path+"/", s.cfg.LocalVolumes)
 	s.mux.Handle(imageshare.NodePath, s.cfg.SharedImages)
 	s.mux.Handle("GET /metrics", metrics(s.cfg.Collectors))
 	s.mux.Handle("GET /metrics/probes", collected(s.cfg.Pods.Probes()))

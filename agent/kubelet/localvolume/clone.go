@@ -2,13 +2,11 @@ package localvolume
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"skiff/agent/kubelet/localvolume/copytree"
-	"skiff/internal/rmtree"
 	"skiff/internal/volumeapi"
 )
 
@@ -31,12 +29,9 @@ type clone struct {
 	err  error
 }
 
-// clone starts to copy the request's source, or waits a moment for the copy that is in progress.
-func (m *Manager) clone(ctx context.Context, path string, r volumeapi.Request) (volumeapi.Response, error) {
-	c, err := m.beginClone(path, r)
-	if err != nil {
-		return volumeapi.Response{}, err
-	}
+// awaitClone waits a moment for a copy, and publishes the volume if it is complete.
+func (m *Manager) awaitClone(ctx context.Context, p place, c *clone) (volumeapi.Response, error) {
+	path := p.live()
 	select {
 	case <-c.done:
 	case <-ctx.Done():
@@ -54,48 +49,35 @@ func (m *Manager) clone(ctx context.Context, path string, r volumeapi.Request) (
 	if c.err != nil {
 		return volumeapi.Response{}, fmt.Errorf("copy %s: %w", c.source, c.err)
 	}
-	return volumeapi.Response{Path: path}, publish(c.temp, path)
+	return volumeapi.Response{Path: path}, move(c.temp, path)
 }
 
-func (m *Manager) beginClone(path string, r volumeapi.Request) (*clone, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if c := m.clones[path]; c != nil {
-		c.giveUp.Reset(cloneTimeout)
-		return c, nil
+// beginClone starts to copy the request's source. The caller holds m.mu.
+func (m *Manager) beginClone(p place, r volumeapi.Request) (*clone, error) {
+	source, err := m.find(r.Source)
+	if err != nil || !exists(source.live()) {
+		return nil, volumeapi.Errorf(volumeapi.StatusRefused, "the node has no volume %s to copy", r.Source)
 	}
-	if !m.isVolume(r.Source) || m.removing[r.Source] {
-		return nil, refusedError{fmt.Errorf("the node has no volume %s to copy", r.Source)}
-	}
-	temp := filepath.Join(filepath.Dir(path), newPrefix+filepath.Base(path))
-	if err := m.create(temp, r.Size); err != nil {
+	if err := m.create(p, r); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &clone{source: r.Source, temp: temp, cancel: cancel, done: make(chan struct{})}
-	c.giveUp = time.AfterFunc(cloneTimeout, func() { m.abandon(path, c) })
+	path, c := p.live(), &clone{source: source.live(), temp: p.unfinished(), cancel: cancel, done: make(chan struct{})}
+	c.giveUp = time.AfterFunc(cloneTimeout, func() { m.abandon(p, c) })
 	m.clones[path] = c
 	go func() {
 		defer close(c.done)
 		if c.err = copytree.Copy(ctx, c.source, c.temp); c.err != nil {
 			m.cfg.Log.Debug("cannot copy volume", "volume", c.source, "err", c.err)
-			_ = rmtree.Remove(c.temp) // the next attempt removes what is left
+			_ = erase(c.temp) // the next attempt removes what is left
 		}
 	}()
 	return c, nil
 }
 
-// isVolume reports whether the path is a volume on this node.
-func (m *Manager) isVolume(path string) bool {
-	if _, _, err := m.split(path); err != nil {
-		return false
-	}
-	info, err := os.Lstat(path)
-	return err == nil && info.IsDir()
-}
-
 // abandon stops a copy that nobody has asked for any more, and removes it.
-func (m *Manager) abandon(path string, c *clone) {
+func (m *Manager) abandon(p place, c *clone) {
+	path := p.live()
 	c.cancel()
 	<-c.done
 	m.mu.Lock()
@@ -104,7 +86,7 @@ func (m *Manager) abandon(path string, c *clone) {
 		return
 	}
 	delete(m.clones, path)
-	if err := rmtree.Remove(c.temp); err != nil {
+	if err := errors.Join(erase(c.temp), removeFile(p.recordFile())); err != nil {
 		m.cfg.Log.Warn("cannot remove an incomplete copy of a volume", "path", c.temp, "err", err)
 	}
 }

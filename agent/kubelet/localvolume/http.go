@@ -1,6 +1,8 @@
 package localvolume
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -10,46 +12,47 @@ import (
 	"skiff/internal/volumeapi"
 )
 
-// maxRequest is the maximum size of a request in bytes.
-const maxRequest = 64 << 10
-
-// ServeHTTP handles the requests at volumeapi.Path.
+// ServeHTTP handles the requests of package volumeapi.
 func (m *Manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch r.Method {
-	case http.MethodPost:
-		var req volumeapi.Request
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&req); err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		resp, err := m.Ensure(r.Context(), req)
-		if err != nil {
-			http.Error(w, err.Error(), status(err))
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(resp)
-	case http.MethodDelete:
-		if err := m.Remove(r.URL.Query().Get("path"), r.URL.Query().Get("empty") == "true"); err != nil {
-			http.Error(w, err.Error(), status(err))
-		}
+	switch r.Method + " " + r.URL.Path {
+	case "GET " + volumeapi.Path:
+		inventory, err := m.Inventory()
+		respond(w, inventory, err)
+	case "POST " + volumeapi.Path:
+		serve(w, r, m.Ensure)
+	case "POST " + volumeapi.DeletePath:
+		serve(w, r, withoutResponse(m.Delete))
+	case "POST " + volumeapi.UndeletePath:
+		serve(w, r, m.Undelete)
+	case "POST " + volumeapi.PurgePath:
+		serve(w, r, withoutResponse(m.Purge))
 	default:
-		http.Error(w, "use POST or DELETE", http.StatusMethodNotAllowed)
+		http.Error(w, "the node does not know this request: upgrade the servers", http.StatusMethodNotAllowed)
 	}
 }
 
-func status(err error) int {
-	var refused refusedError
-	var busy busyError
-	switch {
-	case errors.As(err, &refused):
-		return volumeapi.StatusRefused
-	case errors.As(err, &busy):
-		return volumeapi.StatusBusy
-	case errors.Is(err, unix.ENOTEMPTY):
-		return volumeapi.StatusNotEmpty
-	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return http.StatusInsufficientStorage
+func serve[Request, Response any](w http.ResponseWriter, r *http.Request, handle func(context.Context, Request) (Response, error)) {
+	var req Request
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, volumeapi.MaxMessage)).Decode(&req); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
 	}
-	return http.StatusInternalServerError
+	resp, err := handle(r.Context(), req)
+	respond(w, resp, err)
+}
+
+func withoutResponse[Request any](handle func(context.Context, Request) error) func(context.Context, Request) (struct{}, error) {
+	return func(ctx context.Context, req Request) (struct{}, error) { return struct{}{}, handle(ctx, req) }
+}
+
+func respond(w http.ResponseWriter, resp any, err error) {
+	switch {
+	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
+		http.Error(w, err.Error(), http.StatusInsufficientStorage)
+	case err != nil:
+		http.Error(w, err.Error(), cmp.Or(volumeapi.StatusOf(err), http.StatusInternalServerError))
+	default:
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(resp) // the server has disconnected
+	}
 }

@@ -1,112 +1,155 @@
-// Package localvolume manages the volumes of the built-in storage class on a node. Each is a directory
-// in <data-dir>/volumes, or in another directory that the node's configuration allows. The cluster's
-// leader requests the changes (package volumeapi); the node needs no access to persistent volumes.
-//
-// A directory gets its final name when it is complete, and loses it before it is removed. So after a
-// crash, the repeated request finds either everything or nothing.
 package localvolume
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"sync"
-
-	"golang.org/x/sys/unix"
+	"time"
 
 	"skiff/agent/kubelet/localvolume/projectquota"
-	"skiff/internal/rmtree"
 	"skiff/internal/volumeapi"
 )
 
-// k3sDir contains the volumes of k3s' local-path provisioner. They can be used, resized and removed, but
-// not created.
-const k3sDir = "/var/lib/rancher/k3s/storage"
+// Options are the node's settings for local volumes.
+type Options struct {
+	// OtherDirs are directories that storage classes may select, besides the one in the data directory.
+	OtherDirs []string
+	// KeepDeleted is how long volumes stay in the trash. 0 means DefaultKeepDeleted, and less means no trash.
+	KeepDeleted time.Duration
+	// MinFree returns how many bytes of a disk with this size must stay free, even if volumes have to leave
+	// the trash early. If it is nil, none ever does.
+	MinFree func(size int64) int64
+}
 
-// Prefixes of directories that are not volumes yet, or not any more.
-const (
-	newPrefix     = ".new-"
-	removedPrefix = ".removed-"
-)
-
-// namePattern matches NAMESPACE_CLAIM_VOLUME, and the names of k3s, which has another order.
-var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]*(_[a-z0-9][a-z0-9.-]*){2}$`)
+// DefaultKeepDeleted is the default of Options.KeepDeleted.
+const DefaultKeepDeleted = 7 * 24 * time.Hour
 
 // Config configures a Manager.
 type Config struct {
-	// Dir is the directory for volumes. It is created when it is needed.
-	Dir string
-	// OtherDirs are directories that storage classes may select.
-	OtherDirs []string
+	Options
+	// DataDir is the data directory, and Node the name of the node.
+	DataDir, Node string
 	// InUse reports whether a pod on the node uses the volume.
 	InUse func(path string) bool
-	// Warn reports once for each directory that the sizes of volumes are not enforced there.
-	Warn func(message string)
+	// Warn reports an event of the node.
+	Warn func(reason, message string)
 	Log  *slog.Logger
 }
 
-// Manager creates, copies and removes volumes. It is safe for concurrent use.
+// Manager creates, copies and deletes volumes. It is safe for concurrent use.
 type Manager struct {
 	cfg Config
-
-	mu       sync.Mutex
-	clones   map[string]*clone
-	removing map[string]bool
-	// warned contains the directories for which Config.Warn was called.
+	// dirs are the directories in which volumes can be: the default one first, and that of k3s last.
+	dirs []directory
+	// wake makes Run sweep the trash.
+	wake chan struct{}
+	// warned contains the directories in which sizes are known not to be enforced.
 	warned sync.Map
+
+	// mu is held for each rename, and each change of the files next to the volumes.
+	mu     sync.Mutex
+	clones map[string]*clone
+	// ticked is when the clock of each trash with volumes was last written.
+	ticked map[directory]time.Time
+	// swept is closed when the next sweep has ended, and sweepErr is the error of the last one.
+	swept    chan struct{}
+	sweepErr error
+	// refusals say why namespaces got no volume a moment ago.
+	refusals map[string]refusal
 }
 
-// New returns a Manager.
+// New returns a Manager. Its trash is only emptied while Run runs.
 func New(cfg Config) *Manager {
-	return &Manager{cfg: cfg, clones: map[string]*clone{}, removing: map[string]bool{}}
+	if cfg.KeepDeleted == 0 {
+		cfg.KeepDeleted = DefaultKeepDeleted
+	}
+	m := &Manager{
+		cfg: cfg, wake: make(chan struct{}, 1), swept: make(chan struct{}),
+		clones: map[string]*clone{}, ticked: map[directory]time.Time{}, refusals: map[string]refusal{},
+	}
+	for _, dir := range slices.Concat([]string{filepath.Join(cfg.DataDir, mainDir)}, cfg.OtherDirs, []string{volumeapi.K3sDir}) {
+		if d := directory(filepath.Clean(dir)); !slices.Contains(m.dirs, d) {
+			m.dirs = append(m.dirs, d)
+		}
+	}
+	return m
 }
-
-// refusedError means that this node does not provide the volume.
-type refusedError struct{ error }
-
-// busyError means that the volume is in use.
-type busyError struct{ error }
 
 // Ensure creates a volume if it does not exist, and sets its size.
 func (m *Manager) Ensure(ctx context.Context, r volumeapi.Request) (volumeapi.Response, error) {
-	parent := k3sDir
-	if !r.Exists || filepath.Clean(r.Parent) != k3sDir {
-		var err error
-		if parent, err = m.parent(r.Parent); err != nil {
-			return volumeapi.Response{}, err
-		}
-	}
-	if !namePattern.MatchString(r.Name) || len(r.Name) > unix.NAME_MAX-len(removedPrefix) {
-		return volumeapi.Response{}, refusedError{fmt.Errorf("%q is not the name of a volume", r.Name)}
-	}
-	path := filepath.Join(parent, r.Name)
-	if info, err := os.Lstat(path); err == nil && info.IsDir() {
-		return volumeapi.Response{Path: path}, m.limit(path, r.Size)
-	}
-	if r.Exists {
-		return volumeapi.Response{}, fmt.Errorf("volume %s does not exist", path)
-	}
-	if r.Source != "" {
-		return m.clone(ctx, path, r)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	temp := filepath.Join(parent, newPrefix+r.Name)
-	if err := m.create(temp, r.Size); err != nil {
+	p, copying, err := m.ensure(r)
+	switch {
+	case errors.Is(err, errMeasuring):
+		return volumeapi.Response{Copying: true}, nil
+	case err != nil:
 		return volumeapi.Response{}, err
+	case copying != nil:
+		return m.awaitClone(ctx, p, copying)
 	}
-	return volumeapi.Response{Path: path}, publish(temp, path)
+	return volumeapi.Response{Path: p.live()}, nil
 }
 
-// create creates an empty directory for a volume, which all users can write to.
-func (m *Manager) create(temp string, size int64) error {
-	if err := rmtree.Remove(temp); err != nil {
+// ensure does all of Ensure that takes no time. It returns a clone if files are being copied.
+func (m *Manager) ensure(r volumeapi.Request) (place, *clone, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, ok := parseName(r.Name); !ok {
+		return place{}, nil, volumeapi.Errorf(volumeapi.StatusRefused, "%q is not the name of a volume", r.Name)
+	}
+	p := place{m.dirs[0], r.Name}
+	if r.Parent != "" {
+		p.dir = directory(filepath.Clean(r.Parent))
+	}
+	allowed := p.dir == m.dirs[0] || slices.ContainsFunc(m.cfg.OtherDirs, func(dir string) bool { return directory(filepath.Clean(dir)) == p.dir })
+	if !allowed && !r.Exists {
+		return p, nil, volumeapi.Errorf(volumeapi.StatusRefused, "volumes in %s are not allowed: add it to volume-dir in the node's configuration, and restart skiff there", p.dir)
+	}
+	// After a restore, a claim can ask for a volume that it has had before.
+	switch found, err := m.find(p.live()); {
+	case err == nil:
+		return found, nil, m.resize(found, r)
+	case r.Exists:
+		return p, nil, fmt.Errorf("%s: %w", p.live(), err)
+	case !errors.Is(err, errNoVolume):
+		return p, nil, err
+	}
+	if c := m.clones[p.live()]; c != nil {
+		c.giveUp.Reset(cloneTimeout)
+		return p, c, nil
+	}
+	if err := m.admit(p, r.Quota); err != nil {
+		return p, nil, err
+	}
+	if r.Source != "" {
+		c, err := m.beginClone(p, r)
+		return p, c, err
+	}
+	if err := m.create(p, r); err != nil {
+		return p, nil, err
+	}
+	return p, nil, move(p.unfinished(), p.live())
+}
+
+func (m *Manager) resize(p place, r volumeapi.Request) error {
+	if err := m.takeOutOfTrash(p); err != nil {
+		return err
+	}
+	m.tryRemember(p, r.Record)
+	return m.limit(p.live(), r.Size)
+}
+
+// create creates an empty directory for a volume, which all users can write to, under its temporary name.
+func (m *Manager) create(p place, r volumeapi.Request) error {
+	temp := p.unfinished()
+	if err := erase(temp); err != nil {
+		return err
+	}
+	if err := m.remember(p, r.Record); err != nil {
 		return err
 	}
 	if err := os.Mkdir(temp, 0o777); err != nil {
@@ -115,20 +158,7 @@ func (m *Manager) create(temp string, size int64) error {
 	if err := os.Chmod(temp, 0o777); err != nil { // the umask applies to Mkdir
 		return err
 	}
-	return m.limit(temp, size)
-}
-
-// publish gives a directory its final name. The directory still exists after a power failure.
-func publish(temp, path string) error {
-	if err := os.Rename(temp, path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return dir.Sync()
+	return m.limit(temp, r.Size)
 }
 
 // limit sets the size of a volume, if the file system supports that.
@@ -139,102 +169,7 @@ func (m *Manager) limit(path string, size int64) error {
 	}
 	parent := filepath.Dir(path)
 	if _, known := m.warned.LoadOrStore(parent, true); !known {
-		m.cfg.Warn(fmt.Sprintf("Volumes in %s can grow beyond their size: %v", parent, err))
+		m.cfg.Warn("VolumeSizesNotEnforced", fmt.Sprintf("Volumes in %s can grow beyond their size: %v", parent, err))
 	}
 	return nil
-}
-
-// Remove removes a volume, unless a pod uses it. If onlyEmpty is true, it returns unix.ENOTEMPTY for a volume with
-// files.
-func (m *Manager) Remove(path string, onlyEmpty bool) error {
-	parent, name, err := m.split(path)
-	if err != nil {
-		return err
-	}
-	if slices.Contains(m.cfg.OtherDirs, parent) {
-		if err := m.checkMounted(parent); err != nil {
-			return err
-		}
-	}
-	if m.cfg.InUse(path) {
-		return busyError{errors.New("a pod on the node still uses the volume")}
-	}
-	if err := m.beginRemove(path); err != nil {
-		return err
-	}
-	defer m.endRemove(path)
-	if onlyEmpty {
-		if files, err := os.ReadDir(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		} else if len(files) > 0 {
-			return fmt.Errorf("volume %s: %w", path, unix.ENOTEMPTY)
-		}
-	}
-	old := filepath.Join(parent, removedPrefix+name)
-	if err := os.Rename(path, old); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	project := projectquota.Of(old)
-	if err := rmtree.Remove(old); err != nil {
-		return err
-	}
-	project.Free(parent)
-	return nil
-}
-
-func (m *Manager) beginRemove(path string) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.removing[path] {
-		return busyError{errors.New("the volume is still being removed")}
-	}
-	for _, c := range m.clones {
-		if c.source == path {
-			return busyError{errors.New("the volume is being copied")}
-		}
-	}
-	m.removing[path] = true
-	return nil
-}
-
-func (m *Manager) endRemove(path string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	delete(m.removing, path)
-}
-
-// parent returns the directory for volumes that a storage class has selected.
-func (m *Manager) parent(dir string) (string, error) {
-	dir, err := m.allowed(dir)
-	switch {
-	case err != nil:
-		return "", err
-	case dir == m.cfg.Dir:
-		return dir, os.MkdirAll(dir, 0o700)
-	}
-	return dir, m.checkMounted(dir)
-}
-
-// allowed returns an error if volumes cannot be in this directory.
-func (m *Manager) allowed(dir string) (string, error) {
-	if dir == "" || filepath.Clean(dir) == m.cfg.Dir {
-		return m.cfg.Dir, nil
-	}
-	dir = filepath.Clean(dir)
-	if !slices.Contains(m.cfg.OtherDirs, dir) {
-		return "", refusedError{fmt.Errorf("volumes in %s are not allowed: add it to volume-dir in the node's configuration, and restart skiff there", dir)}
-	}
-	return dir, nil
-}
-
-// split returns the directory and the name of a volume, or an error if the path cannot be a volume.
-func (m *Manager) split(path string) (parent, name string, err error) {
-	parent, name = filepath.Dir(path), filepath.Base(path)
-	if !namePattern.MatchString(name) || filepath.Clean(path) != path {
-		return "", "", refusedError{fmt.Errorf("%s is not a volume", path)}
-	}
-	if parent != k3sDir {
-		_, err = m.allowed(parent)
-	}
-	return parent, name, err
 }

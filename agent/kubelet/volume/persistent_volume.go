@@ -11,6 +11,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/component-helpers/storage/ephemeral"
 	volumehelpers "k8s.io/component-helpers/storage/volume"
+
+	"skiff/internal/volumeapi"
 )
 
 // Claims returns persistent volume claims and persistent volumes.
@@ -68,7 +70,30 @@ func (m *Manager) resolve(ctx context.Context, s *Source, claim string) error {
 	if err := checkClaimRef(s.Volume, s.Claim); err != nil {
 		return fail(err)
 	}
-	return checkMode(s)
+	if err := checkMode(s); err != nil {
+		return err
+	}
+	return m.relocate(s)
+}
+
+// relocate replaces the path in a volume of Skiff's own provisioner by where its directory is now.
+func (m *Manager) relocate(s *Source) error {
+	if m.cfg.LocalVolume == nil || !volumeapi.IsLocal(s.Volume) || volumeapi.PathOf(s.Volume) == "" {
+		return nil
+	}
+	if m.checkNodeAffinity(s) != nil {
+		return nil // the caller reports it
+	}
+	path, err := m.cfg.LocalVolume(s.Claim, s.Volume)
+	if err != nil {
+		return err
+	}
+	if s.Volume = s.Volume.DeepCopy(); s.Volume.Spec.Local != nil {
+		s.Volume.Spec.Local.Path = path
+	} else {
+		s.Volume.Spec.HostPath.Path = path
+	}
+	return nil
 }
 
 // checkClaim returns an error if pods cannot use the claim. While the claim is protected, a claim that

@@ -43,6 +43,9 @@ type Config struct {
 	PodCertificates PodCertificates
 	// HostPath returns the real path of a hostPath volume. If it is nil, they are the same.
 	HostPath func(path string) (string, error)
+	// LocalVolume returns the directory of a volume of Skiff's own provisioner, to which the claim is bound. If
+	// it is nil, that is the path in the volume.
+	LocalVolume func(*corev1.PersistentVolumeClaim, *corev1.PersistentVolume) (string, error)
 	// Drivers provide the volumes that the package does not support itself.
 	Drivers []Driver
 	// NodeLabels returns the node's labels. If it is nil, persistent volumes are not checked for their node

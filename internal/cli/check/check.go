@@ -152,9 +152,7 @@ func All(b Box) []Check {
 	if !b.Node {
 		return checks
 	}
-	if len(b.VolumeDirs) > 0 {
-		checks = append(checks, Check{"volume directories", b.volumeDirs})
-	}
+	checks = append(checks, Check{"volume directories", b.volumeDirs})
 	if b.Reserved != nil {
 		checks = append(checks, Check{"reserved resources", b.reserved})
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"strings"
 
 	"skiff/agent/kubelet/localvolume"
@@ -26,14 +25,15 @@ func (b Box) registries(context.Context) Result {
 
 // volumeDirs checks that the disks for volumes are mounted.
 func (b Box) volumeDirs(context.Context) Result {
-	var errs []error
-	for _, dir := range b.VolumeDirs {
-		errs = append(errs, localvolume.CheckMounted(filepath.Join(b.DataDir, "volumes"), filepath.Clean(dir)))
+	err := localvolume.CheckMounted(b.DataDir, b.VolumeDirs)
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return warn("unknown", "run skiff check as root")
+	case err != nil:
+		found, do, _ := strings.Cut(firstLine(err), ": ")
+		return warn(found, do+"; until then, pods with volumes there do not start")
 	}
-	if err := errors.Join(errs...); err != nil {
-		return warn(firstLine(err), "mount the disk, create the directory, or remove it from volume-dir: until then, pods with volumes there do not start")
-	}
-	return ok("%s", strings.Join(b.VolumeDirs, ", "))
+	return ok("their disks are there")
 }
 
 func (b Box) reserved(context.Context) Result {

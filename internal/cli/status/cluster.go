@@ -42,7 +42,7 @@ func cluster(ctx context.Context, o *Options, r *Report) []Problem {
 	r.Cluster = &Cluster{}
 	sources := []source{node, pods}
 	if r.Role != datadir.Agent {
-		sources = []source{servers, nodes, pods, certificates, backups, manifestFiles, charts, upgrades}
+		sources = []source{servers, nodes, claims, localVolumes, pods, certificates, backups, manifestFiles, charts, upgrades}
 	}
 	list := join(ctx, o, r, sources)
 	if r.Cluster.Servers > 0 && r.Cluster.Leader == "" {

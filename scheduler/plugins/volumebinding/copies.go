@@ -27,7 +27,7 @@ type original struct {
 // node can copy it.
 func (p *Plugin) original(pod *corev1.Pod, claim *corev1.PersistentVolumeClaim) *original {
 	name := originalName(claim)
-	if class, err := p.classOf(claim); name == "" || err != nil || class.Provisioner != volumeapi.Provisioner {
+	if class, err := p.classOf(claim); name == "" || err != nil || !volumeapi.Serves(class.Provisioner) {
 		return nil
 	}
 	o := &original{claim: name}

@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/informers"
+	"skiff/internal/volumeapi"
 	"skiff/server/reconcile"
 )
 
@@ -51,7 +52,7 @@ func (r classCreator) Reconcile(ctx context.Context, namespace string) (reconcil
 		return reconcile.Result{}, fmt.Errorf("list the storage classes: %w", err)
 	}
 	// k3s has the class local-path, and many charts name it.
-	local, alias := class("local"), class("local-path")
+	local, alias := class(volumeapi.DefaultClass), class("local-path")
 	if !hasDefault(have.Items) {
 		local.Annotations = map[string]string{annotationDefaultClass: "true"}
 	}

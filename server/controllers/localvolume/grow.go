@@ -18,7 +18,7 @@ func (r *reconciler) grow(ctx context.Context, claim *corev1.PersistentVolumeCla
 	if err != nil {
 		return reconcile.IgnoreNotFound(err)
 	}
-	if !isOurs(pv) || pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID != claim.UID {
+	if !volumeapi.IsLocal(pv) || pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID != claim.UID {
 		return nil
 	}
 	want := *claim.Spec.Resources.Requests.Storage()
@@ -27,12 +27,12 @@ func (r *reconciler) grow(ctx context.Context, claim *corev1.PersistentVolumeCla
 	case err != nil:
 		return err
 	case node == nil:
-		err = fmt.Errorf("node %s no longer exists", hostname(pv))
+		err = fmt.Errorf("node %s no longer exists", volumeapi.HostnameOf(pv))
 	default:
-		_, err = r.ensure(ctx, node.Name, volumeapi.Request{Parent: filepath.Dir(path(pv)), Name: filepath.Base(path(pv)), Size: want.Value(), Exists: true})
+		_, err = r.api.Ensure(ctx, node.Name, volumeapi.Request{Parent: filepath.Dir(volumeapi.PathOf(pv)), Name: filepath.Base(volumeapi.PathOf(pv)), Size: want.Value(), Exists: true, Record: volumeapi.RecordOf(claim, nil)})
 	}
 	if err != nil {
-		r.events.Eventf(claimRef(claim), corev1.EventTypeWarning, "VolumeResizeFailed", "resize volume %s failed: %v", pv.Name, err)
+		r.events.Eventf(volumeapi.ClaimRef(claim), corev1.EventTypeWarning, "VolumeResizeFailed", "resize volume %s failed: %v", pv.Name, err)
 		return err
 	}
 	if pv.Spec.Capacity.Storage().Cmp(want) < 0 {
@@ -47,6 +47,6 @@ func (r *reconciler) grow(ctx context.Context, claim *corev1.PersistentVolumeCla
 	if _, err := r.client.CoreV1().PersistentVolumeClaims(claim.Namespace).UpdateStatus(ctx, claim, metav1.UpdateOptions{}); err != nil {
 		return fmt.Errorf("update the size of claim %s: %w", reconcile.Key(claim), err)
 	}
-	r.events.Eventf(claimRef(claim), corev1.EventTypeNormal, "VolumeResizeSuccessful", "Resize volume succeeded")
+	r.events.Eventf(volumeapi.ClaimRef(claim), corev1.EventTypeNormal, "VolumeResizeSuccessful", "Resize volume succeeded")
 	return nil
 }

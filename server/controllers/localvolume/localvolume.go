@@ -1,18 +1,15 @@
-// Package localvolume provides the volumes of the built-in storage class. It creates, resizes and removes
+// Package localvolume provides the volumes of the built-in storage class. It creates, resizes and deletes
 // directories on the nodes through their API, so that nodes need no access to persistent volumes. For the
 // binder, it is an external provisioner like any other.
 //
-//	selected node (scheduler) ──► directory on the node ──► PersistentVolume ──► bound (binder)
-//	released volume (binder)  ──► directory removed     ──► PersistentVolume deleted
+//	selected node (scheduler) ──► directory on the node  ──► PersistentVolume ──► bound (binder)
+//	released volume (binder)  ──► directory in the trash ──► PersistentVolume deleted
 package localvolume
 
 import (
-	"context"
-	"net/http"
-	"slices"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
-	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 	corelisters "k8s.io/client-go/listers/core/v1"
@@ -29,28 +26,20 @@ import (
 // Provisioner is the provisioner of the built-in storage class.
 const Provisioner = volumeapi.Provisioner
 
-// finalizer keeps a PersistentVolume until its directory is removed. All external provisioners use it.
-const finalizer = "external-provisioner.volume.kubernetes.io/finalizer"
-
 // workers is the number of concurrent requests to nodes. Some of them may take seconds.
 const workers = 8
 
-// Nodes sends requests to the API of nodes.
-type Nodes interface {
-	// Request sends a request to the node's API. body is JSON, or nil.
-	Request(ctx context.Context, node, method, path string, body []byte) (*http.Response, error)
-}
-
-// New returns the controllers for claims and for volumes.
-func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, nodes Nodes) []reconcile.Controller {
+// New returns the controllers for claims, for volumes, and for the trash of nodes.
+func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, nodes volumeapi.Nodes) []reconcile.Controller {
 	claims, volumes, classes := f.PersistentVolumeClaims(), f.PersistentVolumes(), f.StorageClasses()
-	r := reconciler{
-		client: client, claims: claims.Lister(), volumes: volumes.Lister(), classes: classes.Lister(), nodes: f.Nodes().Lister(), api: nodes, events: events,
+	r := &reconciler{
+		client: client, claims: claims.Lister(), volumes: volumes.Lister(), classes: classes.Lister(), nodes: f.Nodes().Lister(),
+		quotas: f.ResourceQuotas().Lister(), api: volumeapi.Client{Nodes: nodes}, events: events,
 	}
-	reads := []cache.SharedIndexInformer{classes.Informer(), f.Nodes().Informer()}
+	reads := []cache.SharedIndexInformer{classes.Informer(), f.Nodes().Informer(), volumes.Informer(), f.ResourceQuotas().Informer()}
 	return []reconcile.Controller{
 		{
-			Name: "local-volume-provisioner", Reconciler: reconcile.Func(r.reconcileClaim), Workers: workers, Reads: append(slices.Clone(reads), volumes.Informer()),
+			Name: "local-volume-provisioner", Reconciler: reconcile.Func(r.reconcileClaim), Workers: workers, Reads: reads,
 			Sources: []reconcile.Source{reconcile.Watch(claims.Informer(), func(_, c *corev1.PersistentVolumeClaim, enqueue func(string)) {
 				if c != nil && (isWaiting(c) || mayGrow(c)) {
 					enqueue(reconcile.Key(c))
@@ -59,15 +48,13 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 		},
 		{
 			Name: "local-volume-remover", Reconciler: reconcile.Func(r.reconcileVolume), Workers: workers, Reads: reads,
-			Sources: []reconcile.Source{reconcile.Watch(volumes.Informer(), func(_, v *corev1.PersistentVolume, enqueue func(string)) {
-				if v != nil && (v.DeletionTimestamp != nil || v.Status.Phase == corev1.VolumeReleased || isOfK3s(v)) {
-					enqueue(v.Name)
-				}
-			}), reconcile.Watch(classes.Informer(), func(_, class *storagev1.StorageClass, enqueue func(string)) {
-				if class != nil && class.Provisioner == Provisioner {
-					r.enqueueOfK3s(class.Name, enqueue)
-				}
-			})},
+			Sources: []reconcile.Source{
+				reconcile.Watch(volumes.Informer(), r.onVolume), reconcile.Watch(claims.Informer(), r.onClaim), reconcile.Watch(classes.Informer(), r.onClass),
+			},
+		},
+		{
+			Name: "local-volume-undeleter", Reconciler: reconcile.Func(r.reconcileTrash), Workers: workers, Reads: reads,
+			Sources: []reconcile.Source{reconcile.Watch(f.Nodes().Informer(), onNode)},
 		},
 	}
 }
@@ -78,41 +65,21 @@ type reconciler struct {
 	volumes corelisters.PersistentVolumeLister
 	classes storagelisters.StorageClassLister
 	nodes   corelisters.NodeLister
-	api     Nodes
+	quotas  corelisters.ResourceQuotaLister
+	api     volumeapi.Client
 	events  record.EventRecorder
+	// deleted has the last state of each deleted claim, by the name of its volume, until that is gone as well.
+	deleted sync.Map
 }
 
 // isWaiting reports whether the claim waits for a volume of this provisioner on a selected node.
 func isWaiting(c *corev1.PersistentVolumeClaim) bool {
-	return c.Spec.VolumeName == "" && c.DeletionTimestamp == nil && c.Annotations[volume.AnnStorageProvisioner] == Provisioner
+	return c.Spec.VolumeName == "" && c.DeletionTimestamp == nil && volumeapi.Serves(c.Annotations[volume.AnnStorageProvisioner])
 }
 
 // mayGrow reports whether the claim requests more than its volume has.
 func mayGrow(c *corev1.PersistentVolumeClaim) bool {
 	return c.Status.Phase == corev1.ClaimBound && c.Spec.Resources.Requests.Storage().Cmp(*c.Status.Capacity.Storage()) > 0
-}
-
-// isOurs reports whether this provisioner has created the volume, or has taken it over from k3s.
-func isOurs(v *corev1.PersistentVolume) bool {
-	return v.Annotations[volume.AnnDynamicallyProvisioned] == Provisioner
-}
-
-// path returns the directory of a volume on its node.
-func path(v *corev1.PersistentVolume) string {
-	switch {
-	case v.Spec.Local != nil:
-		return v.Spec.Local.Path
-	case v.Spec.HostPath != nil:
-		return v.Spec.HostPath.Path
-	}
-	return ""
-}
-
-// claimRef returns a reference for events.
-func claimRef(c *corev1.PersistentVolumeClaim) *corev1.ObjectReference {
-	return &corev1.ObjectReference{
-		APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: c.Namespace, Name: c.Name, UID: c.UID, ResourceVersion: c.ResourceVersion,
-	}
 }
 
 // preconditions make a write fail if the object has changed or was replaced.

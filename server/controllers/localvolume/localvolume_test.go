@@ -2,13 +2,18 @@ package localvolume_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/tools/record"
 
 	"skiff/internal/volumeapi"
 	"skiff/server/controllers/localvolume"
@@ -16,40 +21,66 @@ import (
 	"skiff/server/reconcile/controllertest"
 )
 
-// nodes are fake nodes. "small" refuses all volumes, "far" is not connected. The others need two requests
-// to copy a volume. Volumes with "files" in their path are not empty. Pods on "busy" still use a volume at the first two requests to remove it.
-type nodes struct{ requests map[string]int }
+// nodes are fake nodes. "small" refuses all volumes, "far" is not connected, "old" has no trash, and that of "full" is full
+// for namespaces with a quota. The others need two requests to copy a volume. Volumes with "files" in their path are not
+// empty. Pods on "busy" still use a volume at the first two requests to delete it. "restored" has volumes in its trash.
+// What "witness" is told to delete becomes an event.
+type nodes struct {
+	mu       *sync.Mutex
+	requests map[string]int
+	events   record.EventRecorder
+}
 
 func (n nodes) Request(_ context.Context, node, method, path string, body []byte) (*http.Response, error) {
-	if node == "far" {
+	switch {
+	case node == "far":
 		return nil, fmt.Errorf("node %q is not connected", node)
-	}
-	if node == "small" {
+	case node == "small":
 		return answer(volumeapi.StatusRefused, "no volumes here"), nil
-	}
-	key := method + path + string(body)
-	n.requests[key]++
-	if method == http.MethodDelete && node == "busy" && n.requests[key] < 3 {
-		return answer(volumeapi.StatusBusy, "a pod uses the volume"), nil
-	}
-	if method == http.MethodDelete && strings.Contains(path, "empty=true") && strings.Contains(path, "files") {
-		return answer(volumeapi.StatusNotEmpty, "directory not empty"), nil
-	}
-	if method == http.MethodDelete {
-		return answer(http.StatusOK, ""), nil
+	case node == "old":
+		return answer(http.StatusNotFound, "404 page not found"), nil
+	case method == http.MethodGet && node == "restored":
+		return answer(http.StatusOK, `{"volumes":[{"name":"live"},{"name":"bound","deleted":"1999-01-01T00:00:00Z"},`+
+			`{"name":"elsewhere","deleted":"1999-01-01T00:00:00Z"},{"name":"gone","deleted":"1999-01-01T00:00:00Z"}]}`), nil
+	case method == http.MethodGet, path == volumeapi.UndeletePath:
+		return answer(http.StatusOK, `{}`), nil
+	case path == volumeapi.DeletePath:
+		var d volumeapi.Deletion
+		err := json.Unmarshal(body, &d)
+		return n.delete(node, d), err
 	}
 	var req volumeapi.Request
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, err
 	}
-	if req.Source != "" && n.requests[key] == 1 {
+	if node == "full" && req.Quota > 0 {
+		return answer(volumeapi.StatusTrashFull, fmt.Sprintf("more than %d bytes in the trash", req.Quota)), nil
+	}
+	if req.Source != "" && n.count(req.Name) == 1 {
 		return answer(http.StatusOK, `{"copying":true}`), nil
 	}
-	parent := req.Parent
-	if parent == "" {
-		parent = "/volumes"
+	return answer(http.StatusOK, `{"path":"`+cmp.Or(req.Parent, "/volumes")+"/"+req.Name+`"}`), nil
+}
+
+func (n nodes) delete(node string, d volumeapi.Deletion) *http.Response {
+	switch count := n.count(d.Path); {
+	case node == "busy" && count < 3:
+		return answer(volumeapi.StatusBusy, "a pod uses the volume")
+	case d.OnlyEmpty && strings.Contains(d.Path, "files"):
+		return answer(volumeapi.StatusNotEmpty, "directory not empty")
+	case node == "witness" && count == 1:
+		ref := &corev1.ObjectReference{APIVersion: "v1", Kind: "PersistentVolume", Name: d.Volume.Name}
+		n.events.Eventf(ref, corev1.EventTypeNormal, "Deleted", "skips the trash: %v", d.SkipTrash)
 	}
-	return answer(http.StatusOK, `{"path":"`+parent+"/"+req.Name+`"}`), nil
+	return answer(http.StatusOK, "")
+}
+
+// count returns how often it has been called with a key.
+func (n nodes) count(key string) int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.requests[key]++
+	return n.requests[key]
 }
 
 func answer(code int, body string) *http.Response {
@@ -57,7 +88,7 @@ func answer(code int, body string) *http.Response {
 }
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {
-	list := localvolume.New(e.Client, e.Informers, e.Events, nodes{map[string]int{}})
+	list := localvolume.New(e.Client, e.Informers, e.Events, nodes{new(sync.Mutex), map[string]int{}, e.Events})
 	return append(list, localvolume.NewClasses(e.Client, e.Informers)), nil
 }
 

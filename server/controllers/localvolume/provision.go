@@ -1,7 +1,6 @@
 package localvolume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/component-helpers/storage/volume"
@@ -21,11 +21,16 @@ import (
 	"skiff/server/reconcile/nodes"
 )
 
-// parameterPath is the only parameter of storage classes: the directory for volumes on the node.
-const parameterPath = "path"
+// The time between attempts while a node copies a volume, while the namespace has too much in the trash, and
+// while k3s' own provisioner is installed.
+const (
+	copyPoll  = 2 * time.Second
+	trashPoll = 10 * time.Second
+	rivalPoll = time.Minute
+)
 
-// copyPoll is the time between requests while a node copies a volume.
-const copyPoll = 2 * time.Second
+// errCopying means that the node is still working on the volume.
+var errCopying = errors.New("the volume is being copied")
 
 // maxClaimName shortens a claim's name, so that the name of the directory fits the file system.
 const maxClaimName = 120
@@ -53,7 +58,7 @@ func (r *reconciler) reconcileClaim(ctx context.Context, key string) (reconcile.
 }
 
 func (r *reconciler) provision(ctx context.Context, claim *corev1.PersistentVolumeClaim) (reconcile.Result, error) {
-	name := "pvc-" + string(claim.UID)
+	name := volumeapi.NameFor(claim)
 	if _, err := r.volumes.Get(name); err == nil {
 		return reconcile.Result{}, nil // the binder binds it
 	}
@@ -61,62 +66,94 @@ func (r *reconciler) provision(ctx context.Context, claim *corev1.PersistentVolu
 	if err != nil {
 		return reconcile.Result{}, err
 	}
-	if class.Provisioner != Provisioner {
-		return reconcile.Result{}, nil
+	if ours, err := r.serves(ctx, class); err != nil || !ours {
+		return reconcile.Result{RequeueAfter: rivalPoll}, err
 	}
-	resp, node, err := r.createDirectory(ctx, claim, class, name)
+	pv, err := r.createDirectory(ctx, claim, class, name)
 	switch {
+	case errors.Is(err, errCopying):
+		return reconcile.Result{RequeueAfter: copyPoll}, nil
 	case err != nil:
 		return r.failed(ctx, claim, class, err)
-	case node == nil:
+	case pv == nil:
 		return reconcile.Result{}, nil // the scheduler has not selected a node yet
-	case resp.Copying:
-		return reconcile.Result{RequeueAfter: copyPoll}, nil
 	}
-	_, err = r.client.CoreV1().PersistentVolumes().Create(ctx, newVolume(name, claim, class, node, resp.Path), metav1.CreateOptions{})
-	if err != nil && !apierrors.IsAlreadyExists(err) {
+	if _, err := r.client.CoreV1().PersistentVolumes().Create(ctx, pv, metav1.CreateOptions{}); err != nil && !apierrors.IsAlreadyExists(err) {
 		return reconcile.Result{}, fmt.Errorf("create the volume of claim %s: %w", reconcile.Key(claim), err)
 	}
-	r.events.Eventf(claimRef(claim), corev1.EventTypeNormal, "ProvisioningSucceeded", "Successfully provisioned volume %s", name)
+	r.events.Eventf(volumeapi.ClaimRef(claim), corev1.EventTypeNormal, "ProvisioningSucceeded", "Successfully provisioned volume %s", name)
 	return reconcile.Result{}, nil
 }
 
-// createDirectory creates the directory for a volume on the node that the scheduler has selected. It
-// returns no node if there is none yet.
-func (r *reconciler) createDirectory(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, name string) (volumeapi.Response, *corev1.Node, error) {
-	none := volumeapi.Response{}
+// createDirectory creates the directory for a volume on the node that the scheduler has selected, and
+// returns the PersistentVolume for it, nil if there is no such node yet.
+func (r *reconciler) createDirectory(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, name string) (*corev1.PersistentVolume, error) {
+	params, err := parametersOf(class)
+	if err != nil {
+		return nil, hopelessError{err}
+	}
+	node, err := r.selectedNode(ctx, claim, class)
+	if node == nil {
+		return nil, err
+	}
 	req := volumeapi.Request{
-		Name: claim.Namespace + "_" + claim.Name[:min(len(claim.Name), maxClaimName)] + "_" + name,
-		Size: claim.Spec.Resources.Requests.Storage().Value(),
+		Parent: params.path, Name: claim.Namespace + "_" + claim.Name[:min(len(claim.Name), maxClaimName)] + "_" + name,
+		Size: claim.Spec.Resources.Requests.Storage().Value(), Quota: r.quota(claim.Namespace, class.Name), Record: volumeapi.RecordOf(claim, nil),
 	}
-	for key, value := range class.Parameters {
-		if key != parameterPath {
-			return none, nil, hopelessError{fmt.Errorf("unknown parameter %q, the only one is %q", key, parameterPath)}
-		}
-		req.Parent = value
+	if req.Source, err = r.source(claim, node); err != nil {
+		return nil, err
 	}
+	resp, err := r.api.Ensure(ctx, node.Name, req)
+	if err != nil {
+		return nil, err
+	}
+	if resp.Copying {
+		return nil, errCopying
+	}
+	if params.ignored != "" {
+		r.events.Eventf(volumeapi.ClaimRef(claim), corev1.EventTypeWarning, "ParameterIgnored", "The parameter %s of StorageClass %q has no effect: the volume is in %s", params.ignored, class.Name, resp.Path)
+	}
+	pv := volumeapi.NewVolume(name, claim, node, resp.Path)
+	pv.Spec.PersistentVolumeReclaimPolicy = ptr.Deref(class.ReclaimPolicy, corev1.PersistentVolumeReclaimDelete)
+	if params.skipTrash {
+		pv.Annotations[volumeapi.AnnotationTrash] = "false"
+	}
+	return pv, nil
+}
+
+// selectedNode returns the node for a claim's volume, nil if the scheduler has not selected one yet.
+func (r *reconciler) selectedNode(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (*corev1.Node, error) {
 	if ptr.Deref(claim.Spec.VolumeMode, corev1.PersistentVolumeFilesystem) == corev1.PersistentVolumeBlock {
-		return none, nil, hopelessError{errors.New("local volumes are directories, volumeMode Block is not supported")}
+		return nil, hopelessError{errors.New("local volumes are directories, volumeMode Block is not supported")}
 	}
 	selected := claim.Annotations[volume.AnnSelectedNode]
 	if selected == "" {
 		if ptr.Deref(class.VolumeBindingMode, storagev1.VolumeBindingImmediate) == storagev1.VolumeBindingImmediate {
-			return none, nil, hopelessError{errors.New("a local volume is created on the node of its first pod: use a class with volumeBindingMode WaitForFirstConsumer")}
+			return nil, hopelessError{errors.New("a local volume is created on the node of its first pod: use a class with volumeBindingMode WaitForFirstConsumer")}
 		}
-		return none, nil, nil
+		return nil, nil
 	}
 	node, err := nodes.Get(ctx, r.nodes, r.client, selected)
 	if apierrors.IsNotFound(err) {
-		return none, nil, refusedError{fmt.Errorf("node %s no longer exists", selected)}
+		return nil, volumeapi.Errorf(volumeapi.StatusRefused, "node %s no longer exists", selected)
 	}
 	if err != nil {
-		return none, nil, err
+		return nil, err
 	}
-	if req.Source, err = r.source(claim, node); err != nil {
-		return none, nil, err
+	return node, nil
+}
+
+// quota returns how many bytes the claims of a class in a namespace may request, 0 for no limit.
+func (r *reconciler) quota(namespace, class string) (least int64) {
+	quotas, _ := r.quotas.ResourceQuotas(namespace).List(labels.Everything()) // a cache, which never fails
+	for _, q := range quotas {
+		for _, name := range []corev1.ResourceName{corev1.ResourceRequestsStorage, corev1.ResourceName(class + ".storageclass.storage.k8s.io/requests.storage")} {
+			if hard, ok := q.Spec.Hard[name]; ok && (least == 0 || hard.Value() < least) {
+				least = hard.Value()
+			}
+		}
 	}
-	resp, err := r.ensure(ctx, node.Name, req)
-	return resp, node, err
+	return least
 }
 
 // source returns the directory from which a claim's volume is copied, "" for an empty volume.
@@ -140,64 +177,31 @@ func (r *reconciler) source(claim *corev1.PersistentVolumeClaim, node *corev1.No
 		return "", fmt.Errorf("read the volume to copy: %w", err)
 	}
 	switch {
-	case !isOurs(pv) || pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID != from.UID:
+	case !volumeapi.IsLocal(pv) || pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID != from.UID:
 		return "", hopelessError{fmt.Errorf("claim %s has no local volume, which could be copied", from.Name)}
 	case pv.Spec.Capacity.Storage().Cmp(*claim.Spec.Resources.Requests.Storage()) > 0:
 		return "", hopelessError{fmt.Errorf("the volume must have at least the size of its source, %s", pv.Spec.Capacity.Storage())}
 	case volume.CheckNodeAffinity(pv, node.Labels) != nil:
-		return "", refusedError{fmt.Errorf("the volume to copy is on node %s, not on %s", hostname(pv), node.Name)}
+		return "", volumeapi.Errorf(volumeapi.StatusRefused, "the volume to copy is on node %s, not on %s", volumeapi.HostnameOf(pv), node.Name)
 	}
-	return path(pv), nil
+	return volumeapi.PathOf(pv), nil
 }
 
 // failed reports why a claim has no volume, and lets the scheduler select another node if this one does
 // not provide it.
 func (r *reconciler) failed(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, cause error) (reconcile.Result, error) {
-	r.events.Eventf(claimRef(claim), corev1.EventTypeWarning, "ProvisioningFailed", "failed to provision volume with StorageClass %q: %v", class.Name, cause)
+	r.events.Eventf(volumeapi.ClaimRef(claim), corev1.EventTypeWarning, "ProvisioningFailed", "failed to provision volume with StorageClass %q: %v", class.Name, cause)
 	var hopeless hopelessError
 	if errors.As(cause, &hopeless) {
 		return reconcile.Result{}, nil
 	}
-	var refused refusedError
-	if !errors.As(cause, &refused) {
+	if volumeapi.StatusOf(cause) == volumeapi.StatusTrashFull {
+		return reconcile.Result{RequeueAfter: trashPoll}, nil
+	}
+	if volumeapi.StatusOf(cause) != volumeapi.StatusRefused {
 		return reconcile.Result{}, cause
 	}
 	patch := fmt.Sprintf(`{"metadata":{"resourceVersion":%q,"annotations":{%q:null}}}`, claim.ResourceVersion, volume.AnnSelectedNode)
 	_, err := r.client.CoreV1().PersistentVolumeClaims(claim.Namespace).Patch(ctx, claim.Name, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
 	return reconcile.Result{}, reconcile.IgnoreNotFound(err)
-}
-
-func newVolume(name string, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, node *corev1.Node, directory string) *corev1.PersistentVolume {
-	return &corev1.PersistentVolume{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{volume.AnnDynamicallyProvisioned: Provisioner}, Finalizers: []string{finalizer}},
-		Spec: corev1.PersistentVolumeSpec{
-			PersistentVolumeSource:        corev1.PersistentVolumeSource{Local: &corev1.LocalVolumeSource{Path: directory}},
-			Capacity:                      corev1.ResourceList{corev1.ResourceStorage: *claim.Spec.Resources.Requests.Storage()},
-			AccessModes:                   claim.Spec.AccessModes,
-			ClaimRef:                      claimRef(claim),
-			PersistentVolumeReclaimPolicy: ptr.Deref(class.ReclaimPolicy, corev1.PersistentVolumeReclaimDelete),
-			StorageClassName:              class.Name,
-			VolumeMode:                    ptr.To(corev1.PersistentVolumeFilesystem),
-			NodeAffinity: &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{
-				MatchExpressions: []corev1.NodeSelectorRequirement{{
-					Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{cmp.Or(node.Labels[corev1.LabelHostname], node.Name)},
-				}},
-			}}}},
-		},
-	}
-}
-
-// hostname returns the host name of the node that has the volume.
-func hostname(v *corev1.PersistentVolume) string {
-	if v.Spec.NodeAffinity == nil || v.Spec.NodeAffinity.Required == nil {
-		return ""
-	}
-	for _, term := range v.Spec.NodeAffinity.Required.NodeSelectorTerms {
-		for _, e := range term.MatchExpressions {
-			if e.Key == corev1.LabelHostname && e.Operator == corev1.NodeSelectorOpIn && len(e.Values) == 1 {
-				return e.Values[0]
-			}
-		}
-	}
-	return ""
 }

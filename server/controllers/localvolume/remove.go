@@ -1,8 +1,8 @@
 package localvolume
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/internal/volumeapi"
 	"skiff/internal/volumes"
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/nodes"
@@ -22,7 +23,38 @@ const (
 	busyTime = time.Minute
 )
 
-// reconcileVolume removes the directory of a released volume and the volume itself. If the reclaim
+func (r *reconciler) onVolume(old, v *corev1.PersistentVolume, enqueue func(string)) {
+	switch {
+	case v == nil:
+		r.deleted.Delete(old.Name)
+	case v.DeletionTimestamp != nil || v.Status.Phase == corev1.VolumeReleased || isOfK3s(v):
+		enqueue(v.Name)
+	}
+}
+
+// onClaim remembers a claim that is being deleted, because it goes into the trash with its volume. If another
+// server becomes the leader in between, the node still has the claim as its last pod found it.
+func (r *reconciler) onClaim(old, claim *corev1.PersistentVolumeClaim, _ func(string)) {
+	if claim != nil && claim.DeletionTimestamp == nil {
+		return
+	}
+	claim = cmp.Or(claim, old)
+	v, err := r.volumes.Get(cmp.Or(claim.Spec.VolumeName, volumeapi.NameFor(claim)))
+	if err == nil && volumeapi.IsLocal(v) && v.Spec.ClaimRef != nil && v.Spec.ClaimRef.UID == claim.UID {
+		r.deleted.Store(v.Name, claim)
+	}
+}
+
+// deletedClaim returns the last state of a released volume's claim, nil if this leader has not seen it.
+func (r *reconciler) deletedClaim(v *corev1.PersistentVolume) *corev1.PersistentVolumeClaim {
+	last, _ := r.deleted.Load(v.Name)
+	if claim, ok := last.(*corev1.PersistentVolumeClaim); ok && v.Spec.ClaimRef != nil && v.Spec.ClaimRef.UID == claim.UID {
+		return claim
+	}
+	return nil
+}
+
+// reconcileVolume moves the directory of a released volume to the trash, and deletes the volume itself. If the reclaim
 // policy is Retain, it leaves the directory alone.
 func (r *reconciler) reconcileVolume(ctx context.Context, name string) (reconcile.Result, error) {
 	cached, err := r.volumes.Get(name)
@@ -32,7 +64,7 @@ func (r *reconciler) reconcileVolume(ctx context.Context, name string) (reconcil
 	if isOfK3s(cached) {
 		return reconcile.Result{}, r.takeOver(ctx, name)
 	}
-	if !isOurs(cached) || !isRemovable(cached) {
+	if !volumeapi.IsLocal(cached) || !isRemovable(cached) {
 		return reconcile.Result{}, nil
 	}
 	// The cache may be stale. An administrator may have given the volume to another claim.
@@ -53,15 +85,14 @@ func (r *reconciler) reconcileVolume(ctx context.Context, name string) (reconcil
 	}
 	if v.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete {
 		err := r.removeDirectory(ctx, v)
-		switch {
-		case errors.As(err, new(notEmptyError)) && v.DeletionTimestamp == nil:
+		switch status := volumeapi.StatusOf(err); {
+		case status == volumeapi.StatusNotEmpty && v.DeletionTimestamp == nil:
 			return reconcile.Result{}, r.reserve(ctx, v)
-		case errors.As(err, new(notEmptyError)): // only the object is deleted
-		case errors.As(err, new(busyError)) && time.Since(releasedAt(v)) < busyTime:
+		case status == volumeapi.StatusNotEmpty: // only the object is deleted
+		case status == volumeapi.StatusBusy && time.Since(releasedAt(v)) < busyTime:
 			return reconcile.Result{RequeueAfter: busyPoll}, nil
 		case err != nil:
-			r.events.Eventf(&corev1.ObjectReference{APIVersion: "v1", Kind: "PersistentVolume", Name: v.Name, UID: v.UID, ResourceVersion: v.ResourceVersion},
-				corev1.EventTypeWarning, "VolumeFailedDelete", "%v", err)
+			r.events.Eventf(volumeRef(v), corev1.EventTypeWarning, "VolumeFailedDelete", "%v", err)
 			return reconcile.Result{}, err
 		}
 	}
@@ -93,12 +124,7 @@ func releasedAt(v *corev1.PersistentVolume) time.Time {
 
 // isRemovable reports whether the volume is to be removed and no claim has it.
 func isRemovable(v *corev1.PersistentVolume) bool {
-	if v.DeletionTimestamp != nil {
-		return v.Status.Phase != corev1.VolumeBound && reconcile.AwaitsFinalizer(v, finalizer)
-	}
-	// Without a UID, the volume is free for another claim, and only its status is not up to date yet.
-	ref := v.Spec.ClaimRef
-	return v.Status.Phase == corev1.VolumeReleased && ref != nil && ref.UID != "" && v.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete
+	return volumeapi.IsReclaimed(v) && (v.DeletionTimestamp == nil || reconcile.AwaitsFinalizer(v, volumeapi.Finalizer))
 }
 
 // claimOf returns the claim that has the volume or requests it, nil if there is none, whatever the volume's phase says.
@@ -117,22 +143,30 @@ func (r *reconciler) claimOf(ctx context.Context, v *corev1.PersistentVolume) (*
 	return claim, nil
 }
 
-// removeDirectory removes the volume's directory. If its node was removed from the cluster, the
-// directory is gone with it.
+// removeDirectory moves the volume's directory to the trash. If its node was removed from the cluster, the
+// directory stays where it is.
 func (r *reconciler) removeDirectory(ctx context.Context, v *corev1.PersistentVolume) error {
 	node, err := r.nodeOf(ctx, v)
 	if node == nil || err != nil {
 		return err
 	}
-	if err := r.remove(ctx, node.Name, path(v), !wasBound(v)); err != nil {
-		return fmt.Errorf("cannot remove %s (if node %s is gone for good, delete it): %w", path(v), node.Name, err)
+	claim := r.deletedClaim(v)
+	err = r.api.Delete(ctx, node.Name, volumeapi.Deletion{
+		Target: volumeapi.Target{Path: volumeapi.PathOf(v)}, Record: volumeapi.RecordOf(claim, v), OnlyEmpty: claim == nil && !wasBound(v),
+		SkipTrash: v.Annotations[volumeapi.AnnotationTrash] == "false" || claim != nil && volumeapi.IsEphemeral(claim),
+	})
+	switch {
+	case err == nil:
+		return nil
+	case volumeapi.StatusOf(err) == 0:
+		return fmt.Errorf("cannot remove %s (if node %s is gone for good, delete it): %w", volumeapi.PathOf(v), node.Name, err)
 	}
-	return nil
+	return fmt.Errorf("cannot remove %s: %w", volumeapi.PathOf(v), err)
 }
 
 // nodeOf returns the node that has the volume, nil if it was removed from the cluster.
 func (r *reconciler) nodeOf(ctx context.Context, v *corev1.PersistentVolume) (*corev1.Node, error) {
-	host := hostname(v)
+	host := volumeapi.HostnameOf(v)
 	if host == "" {
 		return nil, nil
 	}
@@ -141,8 +175,8 @@ func (r *reconciler) nodeOf(ctx context.Context, v *corev1.PersistentVolume) (*c
 
 // deleteVolume deletes the PersistentVolume, which the finalizer no longer keeps.
 func (r *reconciler) deleteVolume(ctx context.Context, v *corev1.PersistentVolume) error {
-	if slices.Contains(v.Finalizers, finalizer) {
-		reconcile.ToggleFinalizer(v, finalizer)
+	if slices.Contains(v.Finalizers, volumeapi.Finalizer) {
+		reconcile.ToggleFinalizer(v, volumeapi.Finalizer)
 		updated, err := r.client.CoreV1().PersistentVolumes().Update(ctx, v, metav1.UpdateOptions{})
 		if err != nil {
 			return reconcile.IgnoreNotFound(err)

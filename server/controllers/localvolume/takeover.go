@@ -3,35 +3,77 @@ package localvolume
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/component-helpers/storage/volume"
 
+	"skiff/internal/volumeapi"
 	"skiff/server/reconcile"
 )
 
-// k3sProvisioner is the provisioner of k3s' storage class.
-const k3sProvisioner = "rancher.io/local-path"
-
 func isOfK3s(v *corev1.PersistentVolume) bool {
-	return v.Annotations[volume.AnnDynamicallyProvisioned] == k3sProvisioner
+	return v.Annotations[volume.AnnDynamicallyProvisioned] == volumeapi.K3sProvisioner
 }
 
-// enqueueOfK3s enqueues the volumes of k3s that a new class makes Skiff's.
-func (r *reconciler) enqueueOfK3s(class string, enqueue func(string)) {
+// serves reports whether this provisioner creates the volumes of a class.
+func (r *reconciler) serves(ctx context.Context, class *storagev1.StorageClass) (bool, error) {
+	if class.Provisioner != volumeapi.K3sProvisioner {
+		return class.Provisioner == Provisioner, nil
+	}
+	installed, err := r.isK3sProvisionerInstalled(ctx)
+	return !installed && err == nil, err
+}
+
+// isK3sProvisionerInstalled reports whether Rancher's local-path-provisioner is there to serve its classes. Its
+// manifests and its chart have a ClusterRoleBinding with its name, which a tenant cannot fake.
+func (r *reconciler) isK3sProvisionerInstalled(ctx context.Context) (bool, error) {
+	bindings, err := r.client.RbacV1().ClusterRoleBindings().List(ctx, metav1.ListOptions{ResourceVersion: "0"})
+	if err != nil {
+		return false, fmt.Errorf("look for local-path-provisioner: %w", err)
+	}
+	for _, b := range bindings.Items {
+		if !strings.Contains(b.Name, "local-path-provisioner") {
+			continue
+		}
+		for _, s := range b.Subjects {
+			if s.Kind != rbacv1.ServiceAccountKind {
+				continue
+			}
+			all, err := r.client.AppsV1().Deployments(s.Namespace).List(ctx, metav1.ListOptions{ResourceVersion: "0"})
+			if err != nil {
+				return false, fmt.Errorf("look for local-path-provisioner: %w", err)
+			}
+			if slices.ContainsFunc(all.Items, func(d appsv1.Deployment) bool { return d.Spec.Template.Spec.ServiceAccountName == s.Name }) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// onClass enqueues the volumes of k3s that a new class makes Skiff's.
+func (r *reconciler) onClass(_, class *storagev1.StorageClass, enqueue func(string)) {
+	if class == nil || !volumeapi.Serves(class.Provisioner) {
+		return
+	}
 	all, _ := r.volumes.List(labels.Everything()) // a cache, which never fails
 	for _, v := range all {
-		if isOfK3s(v) && volume.GetPersistentVolumeClass(v) == class {
+		if isOfK3s(v) && volume.GetPersistentVolumeClass(v) == class.Name {
 			enqueue(v.Name)
 		}
 	}
 }
 
-// takeOver makes a volume of k3s one of this provisioner, if its class has the same name as one of Skiff.
+// takeOver makes a volume of k3s one of this provisioner, if that serves its class.
 //
 // The volume names a claim by the UID that it had in the old cluster. Here, that looks like a volume whose claim was
 // deleted, and its data would be deleted as well. So the volume is reserved for the claim's name instead.
@@ -41,8 +83,14 @@ func (r *reconciler) takeOver(ctx context.Context, name string) error {
 		return reconcile.IgnoreNotFound(err)
 	}
 	class, err := r.classes.Get(volume.GetPersistentVolumeClass(v))
-	if err != nil || class.Provisioner != Provisioner || !isOfK3s(v) || v.DeletionTimestamp != nil {
-		return reconcile.IgnoreNotFound(err) // k3s' own provisioner may be installed
+	if err != nil || !isOfK3s(v) || v.DeletionTimestamp != nil {
+		return reconcile.IgnoreNotFound(err)
+	}
+	if class.Provisioner != Provisioner && filepath.Dir(volumeapi.PathOf(v)) != volumeapi.K3sDir {
+		return nil // of a local-path-provisioner that the user has installed, and may install again
+	}
+	if ours, err := r.serves(ctx, class); !ours {
+		return err
 	}
 	if ref := v.Spec.ClaimRef; ref != nil && ref.UID != "" {
 		claim, err := r.client.CoreV1().PersistentVolumeClaims(ref.Namespace).Get(ctx, ref.Name, metav1.GetOptions{})
@@ -54,8 +102,8 @@ func (r *reconciler) takeOver(ctx context.Context, name string) error {
 		}
 	}
 	v.Annotations[volume.AnnDynamicallyProvisioned] = Provisioner
-	if !slices.Contains(v.Finalizers, finalizer) {
-		v.Finalizers = append(v.Finalizers, finalizer)
+	if !slices.Contains(v.Finalizers, volumeapi.Finalizer) {
+		v.Finalizers = append(v.Finalizers, volumeapi.Finalizer)
 	}
 	if _, err := r.client.CoreV1().PersistentVolumes().Update(ctx, v, metav1.UpdateOptions{}); err != nil {
 		return fmt.Errorf("take over volume %s from k3s: %w", name, err)

@@ -1,0 +1,115 @@
+package localvolume
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skiff/internal/printable"
+	"skiff/internal/volumeapi"
+)
+
+const (
+	// maxTrashed is the number of volumes that a namespace can have in the trash of one disk.
+	maxTrashed = 1000
+	// refusalAge is how long a refusal counts as a problem. The server repeats its request more often.
+	refusalAge = time.Minute
+)
+
+// errMeasuring means that it is not known yet how much a namespace has in the trash.
+var errMeasuring = errors.New("the trash is being measured")
+
+type refusal struct {
+	why string
+	at  time.Time
+}
+
+// admit returns an error if a new volume's namespace has too much in the trash of its disk. Nothing may leave the
+// trash early, so this is what keeps a tenant from filling the disk by deleting claims again and again. quota is
+// that of volumeapi.Request. The caller holds m.mu.
+func (m *Manager) admit(p place, quota int64) error {
+	list, err := p.dir.trash()
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	s, err := p.dir.space()
+	if err != nil {
+		return err
+	}
+	v, _ := parseName(p.name)
+	maps.DeleteFunc(m.refusals, func(ns string, r refusal) bool { return ns == v.Namespace || time.Since(r.at) > refusalAge })
+	share := shareOf(v.Namespace, list)
+	why := share.excess(s, quota)
+	switch {
+	case why != "":
+		why = fmt.Sprintf("namespace %s gets no new volumes in %s, because it has %s", v.Namespace, p.dir, why)
+		m.refusals[v.Namespace] = refusal{why, time.Now()}
+		return volumeapi.Errorf(volumeapi.StatusTrashFull, "%s: wait until they expire, or have an administrator run `%s`", why, purgeCommand(v.Namespace))
+	case share.unmeasured > 1:
+		return errMeasuring
+	}
+	return nil
+}
+
+func purgeCommand(namespace string) string {
+	return "skiff volume purge --all --namespace " + namespace
+}
+
+// share is what a namespace has in a trash.
+type share struct {
+	volumes, unmeasured int
+	bytes, inodes       int64
+	// mostBytes and mostInodes are the largest amounts of a single volume.
+	mostBytes, mostInodes int64
+}
+
+func shareOf(namespace string, list []entry) (s share) {
+	for _, e := range list {
+		if e.Namespace != namespace {
+			continue
+		}
+		if s.volumes++; e.Inodes == 0 {
+			s.unmeasured++
+		}
+		s.bytes, s.mostBytes = s.bytes+e.Bytes, max(s.mostBytes, e.Bytes)
+		s.inodes, s.mostInodes = s.inodes+e.Inodes, max(s.mostInodes, e.Inodes)
+	}
+	return s
+}
+
+// excess says what is too much about the share, "" if nothing is. One deletion never is, however large the
+// volume: it took that space before.
+func (s share) excess(disk space, quota int64) string {
+	amount := fmt.Sprintf("%d deleted volumes with %s in the trash", s.volumes, printable.Bytes(s.bytes))
+	switch {
+	case s.volumes < 2:
+		return ""
+	case s.volumes >= maxTrashed:
+		return amount
+	case quota > 0 && s.bytes > quota:
+		return amount + ", more than its quota of " + printable.Bytes(quota)
+	case s.bytes-s.mostBytes > disk.free/2:
+		return fmt.Sprintf("%s, and only %s are free", amount, printable.Bytes(disk.free))
+	case disk.inodes > 0 && s.inodes-s.mostInodes > disk.freeInodes/2:
+		return fmt.Sprintf("%d deleted files in the trash, and the disk has only room for %d more", s.inodes, disk.freeInodes)
+	}
+	return ""
+}
+
+// space is the size and the free space of a disk in bytes and in files. inodes is 0 if there is no limit.
+type space struct{ size, free, inodes, freeInodes int64 }
+
+func (d directory) space() (space, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(string(d), &st); err != nil {
+		return space{}, fmt.Errorf("read the free space of %s: %w", d, err)
+	}
+	block := int64(st.Bsize)
+	return space{size: int64(st.Blocks) * block, free: int64(st.Bavail) * block, inodes: int64(st.Files), freeInodes: int64(st.Ffree)}, nil
+}
+
+// isShort reports whether the disk is getting full. By default, nodes evict pods somewhat later.
+func (s space) isShort() bool { return s.free < min(s.size/7, 4<<30) || s.freeInodes < s.inodes/10 }

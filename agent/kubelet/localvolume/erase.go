@@ -1,0 +1,113 @@
+package localvolume
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"skiff/agent/kubelet/localvolume/projectquota"
+	"skiff/internal/rmtree"
+)
+
+// erase is the only function in Skiff that removes the files of a volume; test/structure keeps it so. It
+// refuses every directory but a copy that was never complete, and one that condemn has renamed.
+func erase(path string) error {
+	name, doomed := strings.CutPrefix(filepath.Base(path), removedPrefix)
+	if !doomed {
+		name, doomed = strings.CutPrefix(name, newPrefix)
+	}
+	if _, ok := parseName(name); !ok || !doomed {
+		return fmt.Errorf("%s is not to be erased", path)
+	}
+	project := projectquota.Of(path)
+	if err := rmtree.Remove(path); err != nil {
+		return fmt.Errorf("erase %s: %w", path, err)
+	}
+	project.Free(filepath.Dir(path))
+	return nil
+}
+
+// condemn is the point of no return for the volume at from, which is one of p's paths.
+func (p place) condemn(from string) error {
+	if err := move(from, p.removed()); err != nil {
+		return err
+	}
+	if p.exists() { // somebody has copied it by hand
+		return nil
+	}
+	return errors.Join(removeFile(p.stampFile()), removeFile(p.recordFile()))
+}
+
+// eraseAll erases the directories with a prefix.
+func (d directory) eraseAll(prefix string) error {
+	list, err := d.list("", prefix)
+	for _, p := range list {
+		err = errors.Join(err, erase(d.join(prefix+p.name)))
+	}
+	return err
+}
+
+// EraseAll erases the volumes and the trash of the stopped node with this data directory, and the files that
+// describe them. Outside of the data directory, it leaves the volumes that this node is not known to have used
+// last; Stored still lists them. If a disk is missing, it erases nothing.
+func EraseAll(dataDir string) error {
+	d, err := readDisks(dataDir)
+	if err != nil {
+		return err
+	}
+	dirs := append([]directory{d.main()}, d.Others...)
+	for _, dir := range dirs {
+		if err := d.check(dir); err != nil {
+			return err
+		}
+	}
+	for _, dir := range dirs {
+		if err := dir.eraseVolumes(func(p place) bool { return dir == d.main() || p.record().Node == d.Node }); err != nil {
+			return err
+		}
+	}
+	if left, err := Stored(dataDir); err != nil || len(left) > 0 {
+		return err
+	}
+	// Without this file first, a directory without its mark would look like a missing disk.
+	err = errors.Join(removeFile(filepath.Join(dataDir, disksFile)), removeFile(d.main().join(formerDisksFile)))
+	for _, dir := range dirs {
+		err = errors.Join(err, dir.unmark())
+	}
+	_ = unix.Rmdir(string(d.main())) // it stays if it has other files, or is a mount point or a link
+	return err
+}
+
+// eraseVolumes erases the selected volumes, whether they are in the trash or not.
+func (d directory) eraseVolumes(selected func(place) bool) error {
+	for _, sub := range []string{"", trashDir} {
+		list, err := d.list(sub, "")
+		if err != nil {
+			return err
+		}
+		for _, p := range list {
+			if !selected(p) {
+				continue
+			}
+			if err := errors.Join(erase(p.removed()), p.condemn(d.join(sub, p.name)), erase(p.removed())); err != nil {
+				return err
+			}
+		}
+	}
+	return errors.Join(d.eraseAll(newPrefix), d.eraseAll(removedPrefix))
+}
+
+// unmark removes the files next to the volumes, of which there are none any more.
+func (d directory) unmark() (err error) {
+	for _, sub := range []string{recordsDir, trashDir} {
+		files, _ := filepath.Glob(d.join(sub, "*.json*")) // the pattern is valid
+		for _, file := range append(files, d.join(sub, clockFile)) {
+			err = errors.Join(err, removeFile(file))
+		}
+		_ = unix.Rmdir(d.join(sub)) // it stays if it has other files
+	}
+	return errors.Join(err, removeFile(d.join(markFile)))
+}

@@ -1,0 +1,68 @@
+package localvolume
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"os"
+
+	"skiff/internal/atomicfile"
+	"skiff/internal/volumeapi"
+)
+
+// record is the content of a volume's recordFile.
+type record struct {
+	// Node is the node that has used the volume last. Several may share a directory on a file server.
+	Node string `json:"node"`
+	volumeapi.Record
+}
+
+// record returns an empty record if there is none or it is damaged: the volume's name has the essentials.
+func (p place) record() (r record) {
+	if atomicfile.ReadJSON(p.recordFile(), &r) != nil {
+		return record{}
+	}
+	return r
+}
+
+// describe returns the names of the volume and of its last claim.
+func (p place) describe() volumeapi.Volume {
+	v, _ := parseName(p.name)
+	r := p.record()
+	if r.Volume != nil {
+		v.Name = r.Volume.Name
+	}
+	if r.Claim != nil {
+		v.Namespace, v.Claim = r.Claim.Namespace, r.Claim.Name
+	}
+	return v
+}
+
+// remember updates the record of a volume with those objects that are not nil. It only writes changes.
+// The caller holds m.mu.
+func (m *Manager) remember(p place, objects volumeapi.Record) error {
+	d, err := readDisks(m.cfg.DataDir)
+	if err != nil {
+		return err
+	}
+	if err := d.use(p.dir, m.cfg.Node); err != nil {
+		return err
+	}
+	r := p.record()
+	r.Node, r.Claim, r.Volume = m.cfg.Node, cmp.Or(objects.Claim, r.Claim), cmp.Or(objects.Volume, r.Volume)
+	data, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	if old, err := os.ReadFile(p.recordFile()); err == nil && bytes.Equal(old, data) {
+		return nil
+	}
+	return atomicfile.WriteSync(p.recordFile(), data, 0o600)
+}
+
+// tryRemember is remember for what has to work on a full disk, too.
+func (m *Manager) tryRemember(p place, objects volumeapi.Record) {
+	if err := m.remember(p, objects); err != nil {
+		m.cfg.Log.Warn("cannot record the claim of a volume", "path", p.live(), "err", err)
+	}
+}

@@ -1,0 +1,207 @@
+package localvolume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"skiff/internal/diskusage"
+)
+
+const (
+	// sweepWait is how long a request waits for the sweep that it has caused.
+	sweepWait = 5 * time.Second
+	// spacePeriod is how often the free space is compared with Options.MinFree, and a sweep that has failed is repeated.
+	spacePeriod = time.Minute
+	// never is the time until the next sweep while the trash is empty.
+	never = time.Duration(math.MaxInt64)
+)
+
+// Run does what takes time, until ctx ends: it measures the volumes that come into the trash, and erases those
+// that have expired or were purged. While the trash is empty, it does nothing.
+func (m *Manager) Run(ctx context.Context) error {
+	defer m.stopClocks()
+	for {
+		// Erasing can take minutes, and cannot be interrupted. If the process ends first, the next one continues.
+		done := make(chan time.Duration, 1)
+		go func() { done <- m.sweep(ctx) }()
+		var next time.Duration
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case next = <-done:
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-m.wake:
+		case <-time.After(next):
+		}
+	}
+}
+
+func (m *Manager) stopClocks() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for dir := range m.ticked {
+		if m.isPresent(dir) {
+			_ = m.tick(dir) // otherwise, the volumes stay for longer
+		}
+	}
+	clear(m.ticked)
+}
+
+// awaitSweep starts a sweep and waits a moment for it, so that most requests see their whole effect.
+func (m *Manager) awaitSweep(ctx context.Context) {
+	m.mu.Lock()
+	swept := m.swept
+	m.mu.Unlock()
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+	select {
+	case <-swept:
+	case <-ctx.Done():
+	case <-time.After(sweepWait):
+	}
+}
+
+// sweep sweeps all directories, and returns the time until that is due again.
+func (m *Manager) sweep(ctx context.Context) time.Duration {
+	m.mu.Lock()
+	defer close(m.swept)
+	m.swept = make(chan struct{})
+	m.mu.Unlock()
+	next := never
+	var errs []error
+	for _, dir := range m.dirs {
+		due, err := m.sweepDirectory(ctx, dir)
+		if err != nil {
+			due = min(due, spacePeriod)
+		}
+		next, errs = min(next, due), append(errs, err)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	err := errors.Join(errs...)
+	if err != nil && m.sweepErr == nil && ctx.Err() == nil {
+		m.cfg.Log.Warn("cannot empty the trash of volumes, retrying", "err", err)
+	}
+	m.sweepErr = err
+	return next
+}
+
+func (m *Manager) isPresent(dir directory) bool {
+	d, err := readDisks(m.cfg.DataDir)
+	return err == nil && d.check(dir) == nil
+}
+
+func (m *Manager) sweepDirectory(ctx context.Context, dir directory) (time.Duration, error) {
+	if !m.isPresent(dir) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.ticked, dir)
+		return spacePeriod, nil // the inventory reports it
+	}
+	// Erasing comes first, also after an error: on a full disk, it makes room for the stamps.
+	erased := dir.eraseAll(removedPrefix)
+	list, next, err := m.expire(dir)
+	err = errors.Join(erased, err, m.makeRoom(dir, list), dir.eraseAll(removedPrefix))
+	for _, e := range list {
+		if e.stamped && e.Inodes == 0 && ctx.Err() == nil {
+			err = errors.Join(err, m.measure(ctx, e))
+		}
+	}
+	return next, err
+}
+
+// expire stamps the new volumes in a trash, and condemns those whose time is over. It returns the others, and the
+// time until the next sweep.
+func (m *Manager) expire(dir directory) (kept []entry, next time.Duration, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	list, err := dir.trash()
+	if len(list) == 0 {
+		delete(m.ticked, dir)
+		return nil, never, err
+	}
+	if ticked, ok := m.ticked[dir]; !ok {
+		m.ticked[dir] = time.Now()
+	} else if time.Since(ticked) >= clockPeriod {
+		err = errors.Join(err, m.tick(dir))
+	}
+	if next = clockPeriod; m.cfg.MinFree != nil {
+		next = spacePeriod
+	}
+	clock := m.clock(dir)
+	for _, e := range list {
+		if !e.stamped {
+			e.Clock, e.Deleted = clock, time.Now()
+			failed := e.save()
+			e.stamped, err = failed == nil, errors.Join(err, failed)
+		}
+		if left := e.left(m.keepDeleted(), clock); left > 0 {
+			kept, next = append(kept, e), min(next, left)
+			continue
+		}
+		m.cfg.Log.Info("erasing a volume whose time in the trash is over", "path", e.Path, "deleted", e.Deleted)
+		err = errors.Join(err, e.condemn(e.Path))
+	}
+	return kept, next, err
+}
+
+// keepDeleted returns how long the volumes in the trash stay. If the trash is turned off, those that are
+// there already still get their week.
+func (m *Manager) keepDeleted() time.Duration {
+	if m.cfg.KeepDeleted < 0 {
+		return DefaultKeepDeleted
+	}
+	return m.cfg.KeepDeleted
+}
+
+// makeRoom erases the oldest volumes in the trash while the disk has less free space than Options.MinFree asks for.
+func (m *Manager) makeRoom(dir directory, list []entry) error {
+	if m.cfg.MinFree == nil {
+		return nil
+	}
+	for _, e := range list {
+		// Space that is about to be free is not worth another volume.
+		if err := dir.eraseAll(removedPrefix); err != nil {
+			return err
+		}
+		if s, err := dir.space(); err != nil || s.free >= m.cfg.MinFree(s.size) {
+			return err
+		}
+		err := m.ifTrashed(e, func() error {
+			m.cfg.Warn("TrashPurged", fmt.Sprintf("The deleted volume of claim %s/%s was erased early, because the disk with %s has less free space than volume-trash-min-free", e.Namespace, e.Claim, dir))
+			return e.condemn(e.Path)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// measure adds the volume's size to its stamp.
+func (m *Manager) measure(ctx context.Context, e entry) error {
+	usage, _ := diskusage.Of(ctx, e.Path) // what cannot be read must not keep the namespace waiting
+	if ctx.Err() != nil {
+		return nil
+	}
+	e.setUsage(usage)
+	return m.ifTrashed(e, e.save)
+}
+
+// ifTrashed calls a function with m.mu held, unless the volume has left the trash since the entry was read.
+func (m *Manager) ifTrashed(e entry, do func() error) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !exists(e.Path) || !e.entry().Deleted.Equal(e.Deleted) {
+		return nil
+	}
+	return do()
+}

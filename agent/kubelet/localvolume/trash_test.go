@@ -1,0 +1,204 @@
+package localvolume
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"skiff/internal/volumeapi"
+)
+
+const day = 24 * time.Hour
+
+// place returns the place of a volume in the default directory.
+func (n *node) place(name string) place { return place{directory(n.dir), name} }
+
+// pass lets virtual time pass.
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func TestUndelete(t *testing.T) {
+	n := newNode(t, Options{})
+	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "long-name", Labels: map[string]string{"a": "b"}}}
+	path := n.create(volumeapi.Request{Name: name, Parent: n.other, Record: volumeapi.RecordOf(claim, nil)}, 1<<20)
+	n.inUse[path] = true
+	wantError(t, "delete a volume in use", n.delete(path), volumeapi.StatusBusy, "still uses")
+	clear(n.inUse)
+	wantError(t, "delete only an empty volume", n.api.Delete(t.Context(), "box", volumeapi.Deletion{Target: volumeapi.Target{Path: path}, OnlyEmpty: true}), volumeapi.StatusNotEmpty, "")
+	wantError(t, "purge a volume outside of the trash", n.api.Purge(t.Context(), "box", path), volumeapi.StatusBusy, "not in the trash")
+	must(t, n.delete(path))
+	must(t, n.delete(path))
+	v := n.inventory().Volumes[0]
+	if exists(path) || v.Claim != "long-name" || v.Bytes < 1<<20 || v.Path != filepath.Join(n.other, trashDir, name) || v.Expires.Sub(v.Deleted).Round(time.Hour) != 7*day {
+		t.Errorf("in the trash: %+v", v)
+	}
+	for range 2 {
+		r, err := n.api.Undelete(t.Context(), "box", v.Path)
+		if err != nil || r.Path != path || r.Claim.Labels["a"] != "b" || !exists(path+"/photo") {
+			t.Fatalf("undelete: %+v, %v", r, err)
+		}
+	}
+	must(t, n.delete(path))
+	must(t, n.api.Purge(t.Context(), "box", v.Path))
+	must(t, n.api.Purge(t.Context(), "box", v.Path))
+	if left, _ := filepath.Glob(n.other + "/*/*" + name + "*"); len(left) > 0 || exists(place{directory(n.other), name}.removed()) {
+		t.Errorf("left after a purge: %q", left)
+	}
+}
+
+// TestRestoredCluster checks that a cluster which has a deleted volume again gets its files, never an empty directory.
+func TestRestoredCluster(t *testing.T) {
+	n := newNode(t, Options{})
+	path := n.create(volumeapi.Request{Name: name}, 1)
+	for what, use := range map[string]func() (string, error){
+		"pod":         func() (string, error) { return n.locate(path) },
+		"provisioner": func() (string, error) { return n.ensure(volumeapi.Request{Name: name}) },
+	} {
+		must(t, n.delete(path))
+		if got, err := use(); got != path || !exists(path+"/photo") {
+			t.Errorf("%s: %s, %v", what, got, err)
+		}
+	}
+}
+
+func TestSkipTrash(t *testing.T) {
+	for what, keep := range map[string]time.Duration{"request": 0, "node": -1} {
+		n := newNode(t, Options{KeepDeleted: keep})
+		path := n.create(volumeapi.Request{Name: name}, 1)
+		must(t, n.api.Delete(t.Context(), "box", volumeapi.Deletion{Target: volumeapi.Target{Path: path}, SkipTrash: keep == 0}))
+		if p := n.place(name); p.exists() || exists(p.removed()) || exists(p.recordFile()) {
+			t.Errorf("%s: the volume is still there", what)
+		}
+	}
+}
+
+func TestExpiry(t *testing.T) {
+	rewrite := func(n *node, change func(*entry)) {
+		e := n.place(name).entry()
+		change(&e)
+		must(n.t, e.save())
+	}
+	for what, test := range map[string]struct {
+		// stopped happens after three days, while the node is stopped. left is how long the volume stays after that.
+		stopped func(*node)
+		left    time.Duration
+	}{
+		"restart":             {func(*node) {}, 4 * day},
+		"a year switched off": {func(*node) { time.Sleep(365 * day) }, 4 * day},
+		"deleted in 1970":     {func(n *node) { rewrite(n, func(e *entry) { e.Deleted = time.Unix(60, 0) }) }, 4 * day},
+		"deleted next year":   {func(n *node) { rewrite(n, func(e *entry) { e.Deleted = e.Deleted.Add(365 * day) }) }, 4 * day},
+		"shared with a node":  {func(n *node) { rewrite(n, func(e *entry) { e.Clock -= 3 * day }) }, 4 * day},
+		"stamp lost":          {func(n *node) { must(n.t, os.Remove(n.place(name).stampFile())) }, 7 * day},
+		"stamp damaged":       {func(n *node) { must(n.t, os.WriteFile(n.place(name).stampFile(), nil, 0o600)) }, 7 * day},
+		"clock damaged":       {func(n *node) { must(n.t, os.WriteFile(filepath.Join(n.dir, trashDir, clockFile), nil, 0o600)) }, 7 * day},
+		"trash turned off":    {func(n *node) { n.cfg.KeepDeleted = -1 }, 4 * day},
+		"longer setting":      {func(n *node) { n.cfg.KeepDeleted = 8 * day }, 5 * day},
+	} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNode(t, Options{})
+				must(t, n.delete(n.create(volumeapi.Request{Name: name}, 1)))
+				pass(3 * day)
+				n.stop()
+				test.stopped(n)
+				n.start()
+				p := n.place(name)
+				if pass(test.left - time.Second); !exists(p.trashed() + "/photo") {
+					t.Fatal("erased too early")
+				}
+				if pass(time.Second); p.exists() || exists(p.removed()) {
+					t.Error("not erased")
+				}
+			})
+		})
+	}
+}
+
+// TestPowerCut starts a node with what each step of a deletion can leave.
+func TestPowerCut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, Options{})
+		var moved, purged, undeleted place
+		for i, p := range []*place{&moved, &purged, &undeleted} {
+			*p = n.place(filepath.Base(n.create(volumeapi.Request{Name: nameOf("shop", i)}, 1)))
+		}
+		must(t, n.delete(undeleted.live()))
+		pass(6 * day)
+		n.stop()
+		must(t, os.Rename(moved.live(), moved.trashed()))
+		must(t, os.Rename(purged.live(), purged.removed()))
+		must(t, os.Rename(undeleted.trashed(), undeleted.live()))
+		n.start()
+		must(t, n.delete(undeleted.live())) // its old stamp is still there
+		pass(7*day - time.Second)
+		if !exists(moved.trashed()) || !exists(undeleted.trashed()) || exists(purged.removed()) {
+			t.Errorf("after a week: %+v", n.inventory())
+		}
+	})
+}
+
+func TestMinFree(t *testing.T) {
+	var n *node
+	// The disk is short of space while the trash has two volumes.
+	n = newNode(t, Options{MinFree: func(size int64) int64 {
+		if list, _ := directory(n.dir).list(trashDir, ""); len(list) > 1 {
+			return size + 1
+		}
+		return 0
+	}})
+	for _, number := range []int{3, 1, 2} {
+		must(t, n.delete(n.create(volumeapi.Request{Name: nameOf("shop", number)}, 1)))
+	}
+	if left := n.inventory().Volumes; len(left) != 1 || filepath.Base(left[0].Path) != nameOf("shop", 2) || !slices.Contains(n.events, "TrashPurged") {
+		t.Errorf("left: %+v, events: %q", left, n.events)
+	}
+}
+
+// TestBudget lets a tenant with a quota delete its claim again and again.
+func TestBudget(t *testing.T) {
+	n := newNode(t, Options{})
+	const quota = 1 << 20
+	for i := range 2 {
+		must(t, n.delete(n.create(volumeapi.Request{Name: nameOf("shop", i), Quota: quota}, quota)))
+	}
+	third := volumeapi.Request{Name: nameOf("shop", 2), Quota: quota}
+	_, err := n.ensure(third)
+	wantError(t, "the third volume", err, volumeapi.StatusTrashFull, "skiff volume purge --all --namespace shop")
+	n.create(volumeapi.Request{Name: nameOf("other", 3), Quota: quota}, 1)
+	i := n.inventory()
+	if len(i.Volumes) != 3 || !slices.ContainsFunc(i.Problems, func(p volumeapi.Problem) bool { return strings.Contains(p.What, "namespace shop gets no new volumes") }) {
+		t.Errorf("inventory: %+v", i)
+	}
+	must(t, n.api.Purge(t.Context(), "box", n.place(nameOf("shop", 0)).trashed()))
+	n.create(third, 1)
+}
+
+func TestExcess(t *testing.T) {
+	disk := space{size: 1000, free: 100, inodes: 1000, freeInodes: 100}
+	for what, test := range map[string]struct {
+		share share
+		quota int64
+		want  bool
+	}{
+		"one large volume":          {share{volumes: 1, bytes: 800, mostBytes: 800}, 10, false},
+		"a large and a small one":   {share{volumes: 2, bytes: 850, mostBytes: 800}, 0, false},
+		"half of the free space":    {share{volumes: 3, bytes: 81, mostBytes: 30}, 0, true},
+		"half of the free inodes":   {share{volumes: 3, inodes: 81, mostInodes: 30}, 0, true},
+		"within the quota":          {share{volumes: 5, bytes: 10, mostBytes: 2}, 10, false},
+		"beyond the quota":          {share{volumes: 5, bytes: 11, mostBytes: 3}, 10, true},
+		"too many, which are empty": {share{volumes: maxTrashed}, 0, true},
+	} {
+		if got := test.share.excess(disk, test.quota); (got != "") != test.want {
+			t.Errorf("%s: %q", what, got)
+		}
+	}
+}

@@ -1,0 +1,160 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+	corev1 "k8s.io/api/core/v1"
+
+	"skiff/internal/printable"
+	"skiff/server/volumeadmin"
+)
+
+// undeleteTime is how long an undelete waits for pods, claims and namespaces to end, and undeletePoll how often it looks.
+const undeleteTime, undeletePoll = 3 * time.Minute, 250 * time.Millisecond
+
+// selection says which volumes a command is for.
+type selection struct {
+	// states are those of the volumes that arguments can name, and what describes them.
+	states []volumeadmin.State
+	what   string
+	// all is the flag that selects all volumes in the first state, "" for none.
+	all string
+}
+
+// choose returns the volumes that the command line selects. A claim that stands for several is an error: the latest
+// one may be the empty volume that the application got after the mistake.
+func (s selection) choose(c *cli.Context) (*volumeClient, []volumeadmin.Volume, error) {
+	all := s.all != "" && c.Bool(s.all)
+	if all == c.Args().Present() {
+		return nil, nil, usagef("usage: %s", strings.ReplaceAll(c.Command.UsageText, "\n", "; or: "))
+	}
+	client, err := askVolumes(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	if all {
+		return client, client.in(s.states[0]), nil
+	}
+	var chosen []volumeadmin.Volume
+	for _, name := range c.Args().Slice() {
+		other := func(v volumeadmin.Volume) bool {
+			return name != v.Name && name != v.ClaimKey() && (name != v.Claim || !c.IsSet("namespace"))
+		}
+		named, fitting := slices.DeleteFunc(slices.Clone(client.volumes), other), slices.DeleteFunc(client.in(s.states...), other)
+		switch {
+		case len(named) == 0:
+			return nil, nil, fmt.Errorf("volume %s: there is no volume %s; `skiff volume list` and `skiff volume list --deleted` show their claims as NAMESPACE/CLAIM", c.Command.Name, name)
+		case len(fitting) == 0:
+			return nil, nil, fmt.Errorf("volume %s: %s is not %s, but %s; nothing was changed", c.Command.Name, name, s.what, named[0].State)
+		case len(fitting) > 1:
+			_ = writeVolumes(c.App.ErrWriter, fitting, time.Now()) // the error follows in any case
+			return nil, nil, fmt.Errorf("volume %s: %s stands for these %d volumes: name one of them by its VOLUME; nothing was changed", c.Command.Name, name, len(fitting))
+		}
+		chosen = append(chosen, fitting[0])
+	}
+	return client, chosen, nil
+}
+
+func undeleteVolumes(c *cli.Context) error {
+	if c.IsSet("as") && c.Args().Len() != 1 {
+		return usagef("--as takes exactly one volume")
+	}
+	states := []volumeadmin.State{volumeadmin.Orphaned, volumeadmin.Deleted, volumeadmin.State(corev1.VolumeReleased), volumeadmin.State(corev1.VolumeAvailable)}
+	client, chosen, err := selection{states, "deleted, orphaned or released", "all-orphaned"}.choose(c)
+	if err != nil {
+		return err
+	}
+	if len(chosen) == 0 {
+		fmt.Fprintln(c.App.Writer, "There are no orphaned volumes.")
+	}
+	var errs []error
+	for _, v := range chosen {
+		rival := func(o volumeadmin.Volume) bool { return o.ClaimKey() == v.ClaimKey() && o.Path != v.Path }
+		if slices.ContainsFunc(chosen, rival) {
+			errs = append(errs, fmt.Errorf("volume undelete: claim %s has had several volumes; choose one: skiff volume undelete %s", v.ClaimKey(), v.Name))
+			continue
+		}
+		errs = append(errs, client.undelete(v))
+	}
+	return errors.Join(errs...)
+}
+
+// undelete repeats the order until the volume has its claim.
+func (c *volumeClient) undelete(v volumeadmin.Volume) error {
+	// The claim is always named, so that the node cannot choose another one than it has listed.
+	o := volumeadmin.Order{Node: v.Node, Name: v.Name, As: cmp.Or(c.String("as"), v.ClaimKey()), Replace: c.Bool("replace")}
+	for began, said := time.Now(), ""; ; {
+		var outcome volumeadmin.Outcome
+		if err := c.order(o, &outcome); err != nil {
+			return err
+		}
+		switch waited := time.Since(began); {
+		case outcome.Waiting == "":
+			fmt.Fprintf(c.App.Writer, "Claim %s has volume %s on node %s again.\n", o.As, v.Name, v.Node)
+			return nil
+		case waited > undeleteTime:
+			return fmt.Errorf("volume undelete: still waiting for %s; the data is safe, and the same command continues", outcome.Waiting)
+		case waited > 2*time.Second && outcome.Waiting != said:
+			said = outcome.Waiting
+			fmt.Fprintf(c.App.ErrWriter, "Waiting for %s.\n", said)
+		}
+		select {
+		case <-c.Done():
+			return errors.New("volume undelete: interrupted; the data is safe, and the same command continues")
+		case <-time.After(undeletePoll):
+		}
+	}
+}
+
+func deleteVolumes(c *cli.Context) error {
+	client, chosen, err := selection{states: []volumeadmin.State{volumeadmin.Orphaned}, what: "orphaned"}.choose(c)
+	if err != nil {
+		return err
+	}
+	return client.orderEach(chosen, "Moved volume %s of claim %s to the trash.\n")
+}
+
+func purgeVolumes(c *cli.Context) error {
+	client, chosen, err := selection{[]volumeadmin.State{volumeadmin.Deleted}, "in the trash", "all"}.choose(c)
+	if err != nil {
+		return err
+	}
+	if len(chosen) == 0 {
+		fmt.Fprintln(c.App.Writer, "The trash is empty.")
+		return nil
+	}
+	if !c.Bool("yes") {
+		if err := writeVolumes(c.App.Writer, chosen, time.Now()); err != nil {
+			return err
+		}
+		if !isTerminal(os.Stdin) {
+			return usagef("volume purge: there is no terminal to ask for confirmation; pass --yes to erase these volumes for good")
+		}
+		fmt.Fprint(c.App.Writer, "This erases these volumes for good. Type yes to continue: ")
+		if answer, err := bufio.NewReader(os.Stdin).ReadString('\n'); err != nil || strings.TrimSpace(answer) != "yes" {
+			return errors.New("volume purge: nothing was erased")
+		}
+	}
+	return client.orderEach(chosen, "Erased volume %s of claim %s.\n")
+}
+
+// orderEach sends the command's order for each volume. done formats its name and its claim.
+func (c *volumeClient) orderEach(list []volumeadmin.Volume, done string) error {
+	var errs []error
+	for _, v := range list {
+		if err := c.order(volumeadmin.Order{Node: v.Node, Name: v.Name}, nil); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		fmt.Fprint(c.App.Writer, printable.Text(fmt.Sprintf(done, v.Name, v.ClaimKey())))
+	}
+	return errors.Join(errs...)
+}

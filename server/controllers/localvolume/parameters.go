@@ -1,0 +1,45 @@
+package localvolume
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	storagev1 "k8s.io/api/storage/v1"
+
+	"skiff/internal/volumeapi"
+)
+
+// localPathDir is where Rancher's local-path-provisioner has its volumes outside of k3s.
+const localPathDir = "/opt/local-path-provisioner"
+
+// parameters are those of a storage class.
+type parameters struct {
+	// path is the directory for volumes on the node, "" for the default.
+	path      string
+	skipTrash bool
+	// ignored names a parameter of k3s' provisioner that has no effect.
+	ignored string
+}
+
+func parametersOf(class *storagev1.StorageClass) (p parameters, err error) {
+	ofK3s := class.Provisioner == volumeapi.K3sProvisioner
+	for _, key := range slices.Sorted(maps.Keys(class.Parameters)) {
+		switch value := class.Parameters[key]; {
+		case key == "path":
+			p.path = value
+		case key == "trash" && value != "true" && value != "false":
+			return p, fmt.Errorf(`the parameter trash is %q, expected "true" or "false"`, value)
+		case key == "trash":
+			p.skipTrash = value == "false"
+		case !ofK3s:
+			return p, fmt.Errorf("unknown parameter %q, expected path or trash", key)
+		case key == "nodePath" && filepath.Clean(value) != volumeapi.K3sDir && filepath.Clean(value) != localPathDir:
+			p.path = value
+		default:
+			p.ignored = key
+		}
+	}
+	return p, nil
+}

@@ -1,0 +1,239 @@
+package volumeadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"skiff/internal/nodeutil"
+	"skiff/internal/volumeapi"
+)
+
+const (
+	// nodeTimeout bounds the requests to all nodes, and concurrency their number at a time.
+	nodeTimeout, concurrency = 4 * time.Second, 16
+	// maxProblems is the number of problems that one node can report.
+	maxProblems = 10
+)
+
+// State is the phase of a volume's PersistentVolume, or one of the following.
+type State string
+
+const (
+	// Deleted volumes are in the trash.
+	Deleted State = "Deleted"
+	// Orphaned volumes are on a node, but have no PersistentVolume. They stay until somebody decides.
+	Orphaned State = "Orphaned"
+	// Missing volumes have a PersistentVolume, but their node does not have them.
+	Missing State = "Missing"
+	// Unknown volumes have a PersistentVolume whose node does not answer, or lacks a disk.
+	Unknown State = "Unknown"
+)
+
+// Volume is a local volume.
+type Volume struct {
+	volumeapi.Volume
+	Node  string `json:"node"`
+	State State  `json:"state"`
+}
+
+// ClaimKey returns NAMESPACE/NAME of the volume's claim, or of its last one.
+func (v *Volume) ClaimKey() string { return v.Namespace + "/" + v.Claim }
+
+// Report lists the local volumes of the cluster.
+type Report struct {
+	// Volumes are sorted by their claims.
+	Volumes []Volume `json:"volumes"`
+	// Unasked maps the nodes whose volumes are not known to the reason.
+	Unasked  map[string]string   `json:"unasked,omitempty"`
+	Problems []volumeapi.Problem `json:"problems"`
+}
+
+// answer is what a node has said.
+type answer struct {
+	node *corev1.Node
+	volumeapi.Inventory
+	err error
+}
+
+// objects has the cluster's objects. PersistentVolumes are read before and after the nodes are asked, so that one
+// that comes or goes meanwhile is neither orphaned nor missing.
+type objects struct {
+	before, after map[string]*corev1.PersistentVolume
+	// awaited are the names of the volumes that are being provisioned.
+	awaited map[string]bool
+}
+
+func (s *Server) report(ctx context.Context) (*Report, error) {
+	var o objects
+	var err error
+	if o.before, err = s.volumes(ctx); err != nil {
+		return nil, err
+	}
+	answers, err := s.askNodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if o.awaited, err = s.awaited(ctx); err != nil {
+		return nil, err
+	}
+	if o.after, err = s.volumes(ctx); err != nil {
+		return nil, err
+	}
+	return compare(answers, o), nil
+}
+
+func (s *Server) volumes(ctx context.Context) (map[string]*corev1.PersistentVolume, error) {
+	list, err := s.Client.CoreV1().PersistentVolumes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	byName := make(map[string]*corev1.PersistentVolume, len(list.Items))
+	for i := range list.Items {
+		byName[list.Items[i].Name] = &list.Items[i]
+	}
+	return byName, nil
+}
+
+func (s *Server) awaited(ctx context.Context) (map[string]bool, error) {
+	list, err := s.Client.CoreV1().PersistentVolumeClaims("").List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	names := map[string]bool{}
+	for i := range list.Items {
+		if c := &list.Items[i]; c.Spec.VolumeName == "" {
+			names[volumeapi.NameFor(c)] = true
+		}
+	}
+	return names, nil
+}
+
+func (s *Server) askNodes(ctx context.Context) ([]answer, error) {
+	nodes, err := s.Client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	answers := make([]answer, len(nodes.Items))
+	var group errgroup.Group
+	group.SetLimit(concurrency)
+	for i := range answers {
+		a := &answers[i]
+		a.node = &nodes.Items[i]
+		if c := nodeutil.ReadyCondition(a.node); c == nil || c.Status == corev1.ConditionUnknown {
+			a.err = errors.New("it does not report")
+			continue
+		}
+		group.Go(func() error {
+			a.Inventory, a.err = s.Nodes.Inventory(ctx, a.node.Name)
+			return nil
+		})
+	}
+	return answers, group.Wait()
+}
+
+// compare returns the report for what the nodes and the cluster have.
+func compare(answers []answer, o objects) *Report {
+	r := &Report{Volumes: []Volume{}, Unasked: map[string]string{}, Problems: []volumeapi.Problem{}}
+	hosts, listed := map[string]*answer{}, map[string]bool{}
+	for i := range answers {
+		a := &answers[i]
+		if hosts[volumeapi.Hostname(a.node)] = a; a.err != nil {
+			r.Unasked[a.node.Name] = a.err.Error()
+			continue
+		}
+		for _, stored := range a.Volumes {
+			if v, ok := o.classify(a.node, stored); ok {
+				r.Volumes = append(r.Volumes, v)
+				listed[v.Node+"/"+v.Name] = true
+			}
+		}
+		for _, p := range a.Problems[:min(len(a.Problems), maxProblems)] {
+			r.Problems = append(r.Problems, volumeapi.Problem{What: "node " + a.node.Name + ": " + oneLine(p.What), Do: oneLine(p.Do)})
+		}
+	}
+	for name, pv := range o.after {
+		if !volumeapi.IsLocal(pv) || o.before[name] == nil || volumeapi.IsReclaimed(pv) {
+			continue
+		}
+		v := Volume{Volume: volumeapi.Volume{Name: name, Path: volumeapi.PathOf(pv)}, Node: volumeapi.HostnameOf(pv), State: Unknown}
+		if a := hosts[v.Node]; a != nil {
+			if v.Node = a.node.Name; a.err == nil && !a.Incomplete {
+				v.State = Missing
+			}
+		}
+		if !listed[v.Node+"/"+name] {
+			r.Volumes = append(r.Volumes, v.claimedAs(pv))
+		}
+	}
+	slices.SortFunc(r.Volumes, func(a, b Volume) int {
+		return cmp.Or(cmp.Compare(a.ClaimKey(), b.ClaimKey()), a.Deleted.Compare(b.Deleted), cmp.Compare(a.Name, b.Name))
+	})
+	r.Problems = append(r.Problems, r.unmatched()...)
+	return r
+}
+
+// classify returns the state of a volume that a node has. It reports false for one that is just being created or
+// deleted, or that belongs to another node with the same directory on a file server.
+func (o objects) classify(node *corev1.Node, stored volumeapi.Volume) (Volume, bool) {
+	v, pv := Volume{Volume: stored, Node: node.Name}, o.after[stored.Name]
+	switch {
+	case !stored.Deleted.IsZero() && (pv == nil || volumeapi.IsReclaimed(pv)):
+		v.State = Deleted
+	case pv == nil:
+		v.State = Orphaned
+		return v, o.before[v.Name] == nil && !o.awaited[v.Name]
+	default:
+		v.State = State(pv.Status.Phase)
+		return v.claimedAs(pv), volumeapi.HostnameOf(pv) == volumeapi.Hostname(node)
+	}
+	return v, true
+}
+
+// claimedAs returns the volume with the claim that its PersistentVolume names, if it does.
+func (v Volume) claimedAs(pv *corev1.PersistentVolume) Volume {
+	if ref := pv.Spec.ClaimRef; ref != nil {
+		v.Namespace, v.Claim = ref.Namespace, ref.Name
+	}
+	return v
+}
+
+// unmatched returns the problems of volumes that only the cluster has, or only a node.
+func (r *Report) unmatched() (list []volumeapi.Problem) {
+	var orphans []Volume
+	for _, v := range r.Volumes {
+		switch v.State {
+		case Orphaned:
+			orphans = append(orphans, v)
+		case Missing:
+			list = append(list, volumeapi.Problem{
+				What: fmt.Sprintf("the data of claim %s is not on node %s: %s does not exist", v.ClaimKey(), v.Node, v.Path),
+				Do:   "mount its disk, or copy the directory into the node's directory for volumes",
+			})
+		}
+	}
+	if len(orphans) == 0 {
+		return list
+	}
+	what := fmt.Sprintf("node %s has data of claim %s that the cluster does not know", orphans[0].Node, oneLine(orphans[0].ClaimKey()))
+	if len(orphans) > 1 {
+		what += fmt.Sprintf(", and %d more volumes are orphaned", len(orphans)-1)
+	}
+	return append(list, volumeapi.Problem{What: what, Do: "see `skiff volume list`; `skiff volume undelete --all-orphaned` takes the volumes over, and `skiff volume delete VOLUME` moves one to the trash"})
+}
+
+// oneLine bounds a text from a node.
+func oneLine(text string) string {
+	line, _, _ := strings.Cut(text[:min(len(text), 600)], "\n")
+	return line
+}

@@ -1,0 +1,135 @@
+// Package volumeadmin serves `skiff volume` and the dashboard's trash. It puts together what the nodes have on
+// their disks and what the cluster has in its PersistentVolumes.
+//
+//	GET  /skiff/v1/volumes/          → Report
+//	POST /skiff/v1/volumes/undelete  Order → Outcome: give a volume a claim again
+//	POST /skiff/v1/volumes/delete    Order: move an orphaned volume to the trash
+//	POST /skiff/v1/volumes/purge     Order: erase a volume that is in the trash
+//
+// These paths are for cluster administrators: whoever may post to them can give any volume to any namespace.
+// What nodes answer is not trusted beyond their own disks.
+package volumeadmin
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+
+	"skiff/internal/volumeapi"
+	"skiff/server/adminapi"
+)
+
+// Path is the path of the Report. The names of the orders follow it.
+const Path = "/skiff/v1/volumes/"
+
+// Order names a volume by its Node and Name in a Report.
+type Order struct {
+	Node string `json:"node"`
+	Name string `json:"name"`
+	// As is the claim that undelete creates, NAMESPACE/NAME. The default is the volume's last claim.
+	As string `json:"as,omitempty"`
+	// Replace allows undelete to delete a claim with that name, and the pods that use it.
+	Replace bool `json:"replace,omitempty"`
+}
+
+// Outcome is the answer to an order to undelete.
+type Outcome struct {
+	// Waiting says what has to happen first, "" if the volume has its claim. Repeat the order until then.
+	Waiting string `json:"waiting,omitempty"`
+}
+
+// Server serves Path.
+type Server struct {
+	// Client has all permissions.
+	Client kubernetes.Interface
+	Nodes  volumeapi.Client
+}
+
+// ServeHTTP implements http.Handler.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	adminapi.Handler(s.answer).ServeHTTP(w, r)
+}
+
+func (s *Server) answer(r *http.Request) (any, error) {
+	var do func(context.Context, *found, Order) (any, error)
+	switch r.Method + " " + strings.TrimPrefix(r.URL.Path, Path) {
+	case "GET ":
+		return s.report(r.Context())
+	case "POST undelete":
+		do = s.undelete
+	case "POST delete":
+		do = s.delete
+	case "POST purge":
+		do = s.purge
+	default:
+		return nil, adminapi.ErrMethod(r)
+	}
+	var o Order
+	if err := adminapi.Decode(r, &o); err != nil {
+		return nil, err
+	}
+	v, err := s.find(r.Context(), o)
+	if err != nil {
+		return nil, err
+	}
+	return do(r.Context(), v, o)
+}
+
+// found is the volume that an order is about.
+type found struct {
+	volumeapi.Volume
+	node *corev1.Node
+	// object is nil if the cluster has no PersistentVolume with this name.
+	object *corev1.PersistentVolume
+}
+
+func (s *Server) find(ctx context.Context, o Order) (*found, error) {
+	node, err := s.Client.CoreV1().Nodes().Get(ctx, o.Node, metav1.GetOptions{})
+	if err != nil {
+		return nil, err
+	}
+	inventory, err := s.Nodes.Inventory(ctx, node.Name)
+	if err != nil {
+		return nil, err
+	}
+	var v *found
+	for _, stored := range inventory.Volumes {
+		if stored.Name == o.Name && v == nil {
+			v = &found{Volume: stored, node: node}
+		}
+	}
+	if v == nil {
+		return nil, refuse("node %s has no volume %s; `skiff volume list --deleted` lists the trash", o.Node, o.Name)
+	}
+	if v.object, err = s.Client.CoreV1().PersistentVolumes().Get(ctx, v.Name, metav1.GetOptions{}); apierrors.IsNotFound(err) {
+		v.object, err = nil, nil
+	}
+	return v, err
+}
+
+func (s *Server) delete(ctx context.Context, v *found, _ Order) (any, error) {
+	if v.object != nil {
+		return nil, refuse("volume %s is not orphaned: delete its claim instead or, if it has none, its PersistentVolume first", v.Name)
+	}
+	return nil, s.Nodes.Delete(ctx, v.node.Name, volumeapi.Deletion{Target: volumeapi.Target{Path: v.Path}})
+}
+
+func (s *Server) purge(ctx context.Context, v *found, _ Order) (any, error) {
+	if v.Deleted.IsZero() || v.object != nil && !volumeapi.IsReclaimed(v.object) {
+		return nil, refuse("volume %s is not in the trash; nothing was erased", v.Name)
+	}
+	return nil, s.Nodes.Purge(ctx, v.node.Name, v.Path)
+}
+
+// refuse returns the error for an order that does not fit the state of the cluster.
+func refuse(format string, args ...any) error {
+	return &apierrors.StatusError{ErrStatus: metav1.Status{
+		Status: metav1.StatusFailure, Code: http.StatusConflict, Reason: metav1.StatusReasonConflict, Message: fmt.Sprintf(format, args...),
+	}}
+}
