@@ -61,6 +61,9 @@ func (c *Config) openDataDir() (*datadir.Dir, error) {
 	name, err := node.NameIn(c.DataDir, dir.Marker().Node, c.NodeName)
 	if err == nil {
 		c.NodeName = name
+		err = node.FollowMove(dir)
+	}
+	if err == nil {
 		err = node.MakeExternalDirs(dir, c.Node)
 	}
 	if err != nil {

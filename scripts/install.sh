@@ -31,7 +31,8 @@ Options:
   --version VERSION   install this version
   --channel CHANNEL   install the newest version of a channel: stable or latest
   --mirror URL        download from this directory, which has the files of one release
-  --uninstall         remove Skiff from this box, and its node from the cluster
+  --uninstall         remove Skiff from this box, and its node from the cluster; volumes and
+                      backups stay, unless --delete-data is given as well
   --help              show this help
 
 Everything else is passed to \`skiff install\`:

@@ -12,6 +12,7 @@ import (
 	"skiff/agent/node"
 	"skiff/internal/datadir"
 	"skiff/internal/pki"
+	"skiff/server/backup"
 	"skiff/server/membership"
 )
 
@@ -30,6 +31,9 @@ func (c *Config) openDataDir() (*datadir.Dir, error) {
 	}
 	if err = errors.Join(err, keptErr, c.checkCluster(m), c.checkDatastore(m), c.checkRanges(m)); err == nil {
 		c.NodeName = name
+		err = node.FollowMove(dir)
+	}
+	if err == nil {
 		err = c.makeExternal(dir)
 	}
 	if err != nil {
@@ -102,6 +106,13 @@ func (c *Config) mark(dir *datadir.Dir, s *state) error {
 		}
 		m.ClusterDNS, m.RuntimeEndpoint = c.ClusterDNS, c.Node.ContainerRuntimeEndpoint
 		m.BackupPassphraseFile, m.Kubeconfig = c.Backup.PassphraseFile, c.WriteKubeconfig
+		m.BackupTo, m.AuditLog = "", ""
+		if c.Backup.To != backup.DefaultDir(c.DataDir) {
+			m.BackupTo = c.Backup.To
+		}
+		if filepath.IsAbs(c.Audit.Path) {
+			m.AuditLog = c.Audit.Path
+		}
 	})
 }
 

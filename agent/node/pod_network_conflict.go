@@ -52,5 +52,5 @@ func (o *OtherPodsError) Error() string {
 	if dir == "" {
 		dir = "DIR"
 	}
-	return fmt.Sprintf("pods of another data directory still use addresses in %s (%s): remove them with `skiff uninstall --data-dir %s`, or start skiff with that data directory", o.Network, o.Link, dir)
+	return fmt.Sprintf("pods of another data directory still use addresses in %s (%s): stop them with `skiff killall --data-dir %s`, or start skiff with that data directory", o.Network, o.Link, dir)
 }

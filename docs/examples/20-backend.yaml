@@ -98,7 +98,7 @@ spec:
       volumes:
         - name: data
           hostPath:
-            # In Skiff's data directory, so that `skiff uninstall` also removes it.
+            # Skiff never deletes the files of a hostPath volume, not even in its data directory.
             path: /var/lib/skiff/example
             type: DirectoryOrCreate
         - name: password

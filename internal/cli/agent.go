@@ -90,6 +90,8 @@ func (r agentReporter) Ready(s agent.Summary) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.forgetToken()
+	rememberDisks(r.dataDir)
+	defer r.offer()
 	r.notify.ready("node "+s.Node+" of "+s.Server, s.Healthy)
 	r.state.Ready(runstate.Summary{URL: s.Server, Node: s.Node, ServerDown: s.ServerDown})
 	offline := ""
@@ -124,7 +126,7 @@ func (p *parser) joinToken() pki.Token {
 // needServer reports a missing server or token, unless the box has joined already.
 func (p *parser) needServer(cfg agent.Config) {
 	marker, err := datadir.ReadMarker(cfg.DataDir)
-	if err != nil || marker != nil && marker.ServedBy() == datadir.Server {
+	if err != nil || marker != nil && marker.ServedBy() == datadir.Server || datadir.CheckDisks(cfg.DataDir) != nil {
 		return // the agent reports it
 	}
 	if cfg.Server == "" && agent.Server(cfg.DataDir) == "" {

@@ -106,6 +106,7 @@ func newApp(stdout, stderr io.Writer) *cli.App {
 			imagesCommand(),
 			checkCommand(),
 			supportCommand(),
+			killallCommand(),
 			uninstallCommand(),
 			versionCommand(),
 			completionCommand(),

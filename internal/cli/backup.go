@@ -20,6 +20,7 @@ import (
 
 	"skiff/internal/atomicfile"
 	"skiff/internal/hostnet"
+	"skiff/internal/mounts"
 	"skiff/internal/pki"
 	"skiff/server/backup"
 )
@@ -84,6 +85,9 @@ func saveBackup(c *cli.Context) error {
 	file, err := oneFile(c)
 	if err != nil {
 		return err
+	}
+	if err := mounts.CheckPresent(filepath.Dir(file)); err != nil && file != "-" {
+		return fmt.Errorf("backup save: %w", err)
 	}
 	client, err := adminClient(c)
 	if err != nil {
@@ -174,13 +178,22 @@ func printPassphrase(c *cli.Context) error {
 	return nil
 }
 
-// openingPassphrase returns the passphrase from --backup-passphrase-file, or else from the data
-// directory.
-func openingPassphrase(c *cli.Context, dir string) (string, error) {
+// openingPassphrases returns the passphrase from --backup-passphrase-file, or else those that the data
+// directory has, or else the one that the user types.
+func openingPassphrases(c *cli.Context, dir string) ([]string, error) {
 	if file := c.String("backup-passphrase-file"); file != "" {
-		return pki.ReadPassphrase(file)
+		passphrase, err := pki.ReadPassphrase(file)
+		return []string{passphrase}, err
 	}
-	return backup.Passphrase(dir)
+	kept := backup.KeptPassphrases(dir)
+	passphrase, err := backup.Passphrase(dir)
+	if err != nil && len(kept) > 0 {
+		return kept, nil
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		passphrase, err = askPassphrase(c)
+	}
+	return append([]string{passphrase}, kept...), err
 }
 
 // openBackup opens the archive named on the command line.
@@ -198,13 +211,10 @@ func openBackup(c *cli.Context, dir string) (_ *backup.Archive, close func() err
 	if err != nil {
 		return nil, nil, err
 	}
-	passphrase, err := openingPassphrase(c, dir)
-	if errors.Is(err, fs.ErrNotExist) && c.String("backup-passphrase-file") == "" {
-		passphrase, err = askPassphrase(c)
-	}
+	passphrases, err := openingPassphrases(c, dir)
 	var archive *backup.Archive
 	if err == nil {
-		archive, err = backup.Open(bufio.NewReader(r), passphrase)
+		archive, err = backup.Open(bufio.NewReader(r), passphrases...)
 	}
 	if errors.Is(err, backup.ErrPassphrase) {
 		err = fmt.Errorf("%w; pass the right one with --backup-passphrase-file", err)

@@ -27,7 +27,7 @@ service with the init system (systemd, OpenRC, procd or runit), starts it, and w
 If anything fails, the box is as it was.
 
 Run it again with a newer version to upgrade, or with other flags to change them. ` + "`skiff uninstall`" + `
-removes everything.`,
+removes it again, and keeps volumes and backups.`,
 		Flags:  append(append(serverFlags(), agentOwnFlags()...), installFlags()...),
 		Action: runInstall,
 	}
@@ -64,6 +64,9 @@ func runInstall(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := before.CheckDataDir(box.DataDir); err != nil { // says more than the ports that are in use
+		return fmt.Errorf("install: %w", err)
+	}
 	setUmask()
 	show := &installProgress{out: c.App.Writer, terminal: isTerminal(c.App.Writer)}
 	executable, err := verifiedExecutable()
@@ -77,6 +80,7 @@ func runInstall(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("install: %w", err)
 	}
+	offers := offerKept(c.Context, box.DataDir)
 	done, err := install.Run(c.Context, install.Options{
 		Role: role, DataDir: box.DataDir, Settings: settings, Executable: executable, BinDir: c.String(flagBinDir),
 		NoStart: c.Bool("no-start"), NoEnable: c.Bool("no-enable"), System: initsystem.Detect(), Root: "/",
@@ -85,7 +89,9 @@ func runInstall(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("install: %w", err)
 	}
-	return reportInstalled(c, done)
+	err = reportInstalled(c, done)
+	printOffers(c.App.Writer, offers)
+	return err
 }
 
 // installRole returns what to install. An upgrade need not repeat it.

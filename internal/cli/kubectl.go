@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"skiff/internal/datadir"
+	"skiff/internal/mounts"
 	"skiff/internal/safepath"
 	"skiff/runtime/payload"
 )
@@ -57,7 +58,7 @@ func runKubectl(c *cli.Context) error {
 // or if others could replace the file, kubectl is extracted into memory.
 func kubectlPath(dataDir string, environ []string) (string, error) {
 	dir := ""
-	if m, err := datadir.ReadMarker(dataDir); err == nil && m != nil && os.Geteuid() == 0 {
+	if m, err := datadir.ReadMarker(dataDir); err == nil && m != nil && os.Geteuid() == 0 && mounts.CheckPresent(filepath.Join(dataDir, "bin")) == nil {
 		dir = filepath.Join(dataDir, "bin")
 	} else if dir = cacheDir(environ); dir != "" {
 		dir = filepath.Join(dir, "skiff", "bin")

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -26,6 +27,11 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, run func(contex
 	if err := requireRoot("skiff " + string(as)); err != nil {
 		return err
 	}
+	if err := datadir.CheckDisks(dataDir); err != nil {
+		err = fmt.Errorf("data-dir: %w", err)
+		publishState(dataDir, as).End(err)
+		return err
+	}
 	setUmask()
 	memory.StartGCPacer()
 	ctx, stop := context.WithCancel(c.Context)
@@ -45,8 +51,13 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, run func(contex
 		return err
 	}
 	show.restarting = member.Restarting
+	show.offers = offerKept(ctx, dataDir)
 	warnOfReadableSecrets(c)
+	followMove(dataDir)
 	err = show.finish(locate(c, stopInTime(ctx, stopPatience, dataDir, func(ctx context.Context) error { return run(ctx, show, member) })))
+	if err == nil {
+		rememberDisks(dataDir) // those that were mounted in the meantime
+	}
 	if !member.Restarting() || c.Context.Err() != nil {
 		return err
 	}

@@ -14,22 +14,22 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 
+	"skiff/agent/kubelet/localvolume"
 	"skiff/internal/datadir"
 	"skiff/internal/distribution"
 	"skiff/internal/mounts"
 	"skiff/internal/pki"
-	"skiff/internal/rmtree"
 	"skiff/internal/wellknown"
 	"skiff/runtime/containerd"
 	"skiff/runtime/instance"
+	"skiff/server/backup"
 )
 
-// mustBeOurs returns the marker of a data directory, nil if the directory is empty or missing. Any
-// other directory is an error, so that a mistyped --data-dir does not delete a home directory or a
-// root file system.
-func mustBeOurs(dir string) (*datadir.Marker, error) {
+// mustBeOurs returns the marker of a data directory, nil if it has none. That is an error unless the directory is missing
+// or empty, or Skiff knows it otherwise, so that a mistyped --data-dir is noticed.
+func mustBeOurs(dir string, known bool) (*datadir.Marker, error) {
 	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
@@ -39,10 +39,16 @@ func mustBeOurs(dir string) (*datadir.Marker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("uninstall: %w", err)
 	}
-	if marker == nil && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !slices.Contains(keepLast, e.Name()) }) {
+	if marker != nil {
+		if original := marker.CopyOf(dir); original != "" {
+			return nil, usagef("uninstall: %[1]s is only a copy of %[2]s, whose node would leave its cluster: pass --data-dir %[2]s, or delete the copy by hand; nothing was removed", dir, original)
+		}
+		return marker, nil
+	}
+	if !known && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lock" && e.Name() != "version" }) {
 		return nil, usagef("uninstall: %s is not a skiff data directory: it has no file `version`; nothing was removed", dir)
 	}
-	return marker, nil // nil if the first start failed early
+	return nil, nil // the first start may have failed early
 }
 
 // remover removes everything that was created for a data directory.
@@ -58,23 +64,31 @@ type remover struct {
 	// removeService removes the rules and addresses for services from this process's
 	// network namespace.
 	removeService func(clusterDNS []netip.Addr) error
-	// keep are names in the directory to keep, besides those that the marker has as foreign. keepDir
-	// keeps the directory itself.
-	keep    []string
+	// deleteData also deletes the volumes, the trash and the backups.
+	deleteData bool
+	// unused is set if no cluster has been ready here, so that nobody has saved a backup.
+	unused bool
+	// keepDir keeps the directory itself.
 	keepDir bool
 	// notes tell the user what was not removed, and what is left to do.
 	notes []string
 }
 
 // run continues after errors, so that a second run has less to do. It keeps the data directory
-// while something may be mounted below it, because it would delete the files in that mount.
+// while containers may use it.
 func (r *remover) run(ctx context.Context) error {
 	c := containerd.PurgeFor(r.dir)
-	c.Shared = distribution.Exists()
+	c.Shared, c.Keep = distribution.Exists(), []string{c.Root}
+	if r.marker == nil {
+		c.Root, c.Volumes = "", nil // folders with these names would be somebody else's
+	}
+	if !r.deleteData && len(findKept(ctx, r.dir).volumes) > 0 {
+		containerd.Terminate(ctx, c) // their data stays
+	}
 	purged := containerd.Purge(ctx, c)
 	errs := []error{purged, wellknown.Unmount(r.dir), r.removeRules()}
 	if purged == nil {
-		errs = append(errs, r.removeDataDir())
+		errs = append(errs, r.removeDataDir(ctx))
 	}
 	if errors.Join(errs...) == nil {
 		errs = append(errs, r.removeOutside())
@@ -100,62 +114,71 @@ func (r *remover) removeRules() error {
 	}
 }
 
-// keepLast are the files that identify a data directory.
-var keepLast = []string{"lock", "version"}
-
-// removeDataDir removes the files that identify the data directory last, and only if the
-// rest could be removed, so that a second run still recognizes it.
-func (r *remover) removeDataDir() error {
-	entries, err := os.ReadDir(r.dir)
-	if errors.Is(err, fs.ErrNotExist) {
+// removeDataDir deletes what Skiff has made in the data directory, and the directory if that was all.
+func (r *remover) removeDataDir(ctx context.Context) error {
+	if _, err := os.Stat(r.dir); errors.Is(err, fs.ErrNotExist) || mounts.CheckPresent(r.dir) != nil {
 		return nil
 	}
-	if err != nil {
-		return err
+	paths := usedPaths(r.dir, r.marker)
+	var keep []string
+	if at := r.otherBackups(); at != "" {
+		keep = []string{datadir.PassphrasesDir}
+		r.notes = append(r.notes, "the backups in "+at+" stay")
 	}
-	mounted, err := mountsIn(r.dir)
-	if err != nil || len(mounted) > 0 {
-		return errors.Join(err, fmt.Errorf("%s: these mounts were not created by skiff; unmount them and try again", strings.Join(mounted, ", ")))
-	}
-	var errs []error
-	for _, e := range entries {
-		if !slices.Contains(keepLast, e.Name()) && !r.foreign(e.Name()) {
-			errs = append(errs, rmtree.Remove(filepath.Join(r.dir, e.Name())))
+	if r.deleteData {
+		if err := errors.Join(localvolume.EraseAll(r.dir), datadir.RemoveSaved(r.dir, keep...)); err != nil {
+			return err
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
+	if err := datadir.Remove(r.dir, r.marker, func() error { return r.keepPassphrase(ctx) }); err != nil {
 		return err
 	}
-	for _, name := range keepLast {
-		errs = append(errs, os.RemoveAll(filepath.Join(r.dir, name)))
+	if !findKept(ctx, r.dir).isEmpty() {
+		return nil // the next installation has to notice a missing disk as well
 	}
-	if err := errors.Join(errs...); err != nil {
+	if err := mounts.Forget(paths...); err != nil {
 		return err
 	}
 	return r.removeEmptied()
 }
 
-// foreign reports whether a file was in the directory before skiff used it.
-func (r *remover) foreign(name string) bool {
-	return slices.Contains(r.keep, name) || r.marker != nil && slices.Contains(r.marker.Foreign, name)
+// otherBackups returns where the server has regular backups that cannot be deleted with its data, "" if it has none.
+func (r *remover) otherBackups() string {
+	if r.marker != nil && r.marker.BackupTo != "" && !r.marker.Witness {
+		return r.marker.BackupTo
+	}
+	if dir := backup.DefaultDir(r.dir); mounts.CheckPresent(dir) != nil {
+		return dir
+	}
+	return ""
 }
 
-// removeEmptied removes the data directory itself, unless it has other files, or is a
-// mount point.
-func (r *remover) removeEmptied() error {
-	if r.keepDir {
+// keepPassphrase keeps the passphrase of a server's backups, unless none can exist any more. Those of `skiff backup save`
+// may be anywhere.
+func (r *remover) keepPassphrase(ctx context.Context) error {
+	m := r.marker
+	none := r.deleteData || r.unused && len(findKept(ctx, r.dir).backups) == 0
+	if m.ServedBy() != datadir.Server || m.Witness || none && r.otherBackups() == "" {
 		return nil
 	}
+	if m.BackupPassphraseFile != "" {
+		r.notes = append(r.notes, "to restore a backup, you need --backup-passphrase-file "+m.BackupPassphraseFile)
+	}
+	if err := backup.KeepPassphrase(r.dir); err != nil {
+		return fmt.Errorf("cannot keep the passphrase of the backups, so the cluster's keys stay: %w", err)
+	}
+	return nil
+}
+
+// removeEmptied removes the data directory itself, unless it has other files, or is a link or a
+// mount point.
+func (r *remover) removeEmptied() error {
 	left, err := os.ReadDir(r.dir)
-	if err != nil {
+	if err != nil || r.keepDir || len(left) > 0 {
 		return err
 	}
-	if len(left) > 0 {
-		var names []string
-		for _, e := range left {
-			names = append(names, e.Name())
-		}
-		r.notes = append(r.notes, fmt.Sprintf("%s still contains files that skiff did not create: %s", r.dir, strings.Join(names, ", ")))
+	if _, err := os.Readlink(r.dir); err == nil {
+		r.notes = append(r.notes, r.dir+" was not removed, because it is a symbolic link")
 		return nil
 	}
 	if mounted, err := mountinfo.Mounted(r.dir); err != nil || mounted {
@@ -188,22 +211,29 @@ func (r *remover) removeOutside() error {
 	return datadir.RemoveExternal(made)
 }
 
-func (r *remover) report(w io.Writer) {
+func (r *remover) report(ctx context.Context, w io.Writer) {
 	if r.marker == nil {
-		fmt.Fprintf(w, "%s had no skiff data; removed leftovers elsewhere\n", r.dir)
-		return
+		fmt.Fprintf(w, "%s had no server or agent; removed leftovers elsewhere\n", r.dir)
+	} else {
+		fmt.Fprintf(w, "removed %s and everything that ran from it\n", r.what)
 	}
-	fmt.Fprintf(w, "removed %s and everything that ran from it\n", r.what)
-	if r.marker.RuntimeEndpoint != "" {
+	if r.marker != nil && r.marker.RuntimeEndpoint != "" {
 		r.notes = append(r.notes, "the containers are in another runtime, stop them there: "+r.marker.RuntimeEndpoint)
+	}
+	if others := datadir.Others(r.dir); len(others) > 0 {
+		r.notes = append(r.notes, fmt.Sprintf("%s still contains files that skiff did not create: %s", r.dir, strings.Join(others, ", ")))
 	}
 	for _, note := range r.notes {
 		fmt.Fprintln(w, note)
 	}
-}
-
-// mountsIn lists the mounts below a directory.
-func mountsIn(dir string) ([]string, error) {
-	points, err := mounts.At(dir)
-	return slices.DeleteFunc(points, func(p string) bool { return p == dir }), err
+	if lines := findKept(ctx, r.dir).list(); len(lines) > 0 {
+		fmt.Fprintf(w, "kept, for a new installation to take over:\n  %s\n", strings.Join(lines, "\n  "))
+		first := ""
+		if self, err := os.Executable(); err == nil {
+			if _, err := os.Stat(self); err != nil {
+				first = ", download or install skiff again, and run"
+			}
+		}
+		fmt.Fprintf(w, "to delete that for good%s: skiff uninstall --delete-data%s\n", first, dataDirArgument(r.dir))
+	}
 }

@@ -37,41 +37,30 @@ func mount(t *testing.T, dir string) {
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 }
 
-// TestRemoveThroughMount checks that mounts in the data directory are not removed, nor the files
-// that identify the directory.
-func TestRemoveThroughMount(t *testing.T) {
-	dir := t.TempDir()
-	disk := filepath.Join(dir, "images")
-	mount(t, disk)
-	write(t, filepath.Join(disk, "mine.tar"))
-	write(t, filepath.Join(dir, "version"))
-	r := remover{dir: dir}
-	if err := r.removeDataDir(); err == nil || !strings.Contains(err.Error(), disk+": these mounts were not created by skiff; unmount them") {
-		t.Errorf("error %v", err)
-	}
-	for _, path := range []string{filepath.Join(disk, "mine.tar"), filepath.Join(dir, "version")} {
-		if _, err := os.Stat(path); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
-// TestRemoveThroughLink is the same for a data directory that is a symbolic link to a disk.
-func TestRemoveThroughLink(t *testing.T) {
+// TestRemoveAroundMounts checks that a disk in the data directory stays mounted, and only loses what Skiff has made, also
+// if the directory is a symbolic link.
+func TestRemoveAroundMounts(t *testing.T) {
 	disk, dir := t.TempDir(), filepath.Join(t.TempDir(), "skiff")
 	if err := os.Symlink(disk, dir); err != nil {
 		t.Fatal(err)
 	}
-	mine := filepath.Join(dir, "images")
-	mount(t, mine)
-	write(t, filepath.Join(mine, "mine.tar"))
-	write(t, filepath.Join(dir, "version"))
-	r := remover{dir: dir}
-	if err := r.removeDataDir(); err == nil || !strings.Contains(err.Error(), mine+": these mounts were not created by skiff") {
-		t.Errorf("error %v", err)
+	mine := []string{"images/mine.tar", "store/mine", "kubelet/plugins/mine"}
+	for _, name := range mine {
+		mount(t, filepath.Join(dir, filepath.Dir(name)))
+		write(t, filepath.Join(dir, name))
 	}
-	if _, err := os.Stat(filepath.Join(mine, "mine.tar")); err != nil {
-		t.Error(err)
+	write(t, filepath.Join(dir, "store/identity.json"))
+	r := remover{dir: dir, marker: &datadir.Marker{}}
+	if err := r.removeDataDir(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range mine {
+		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
+			t.Error(err)
+		}
+	}
+	if _, err := os.Stat(filepath.Join(dir, "store/identity.json")); err == nil {
+		t.Error("the store is still there")
 	}
 }
 
@@ -80,11 +69,11 @@ func TestRemoveThroughLink(t *testing.T) {
 func TestRemoveFromDisk(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	mount(t, dir)
-	for _, name := range []string{"version", "store/state", "lost+found/x"} {
+	for _, name := range []string{"version", "store/state/state.db", "lost+found/x"} {
 		write(t, filepath.Join(dir, name))
 	}
-	r := remover{dir: dir, marker: &datadir.Marker{Foreign: []string{"lost+found"}}}
-	if err := r.removeDataDir(); err != nil {
+	r := remover{dir: dir, marker: &datadir.Marker{}}
+	if err := r.removeDataDir(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	left, err := os.ReadDir(dir)
@@ -97,6 +86,38 @@ func TestRemoveFromDisk(t *testing.T) {
 	r.notes = nil
 	if err := r.removeEmptied(); err != nil || len(r.notes) != 1 || !strings.Contains(r.notes[0], "a mount point") {
 		t.Errorf("%v, notes %q", err, r.notes)
+	}
+}
+
+// TestUndoStart checks that an installation that fails over a kept directory only takes back its own state.
+func TestUndoStart(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	dir := t.TempDir()
+	kept := []string{"volumes/shop_db_pvc-0a1b2c3d-0000-4000-8000-000000000001/rows", "backups/box_0a1b2c3d_000000000000007_20260101T000000Z.skiff", "store/mine"}
+	for _, name := range kept {
+		write(t, filepath.Join(dir, name))
+	}
+	undo, err := undoStart(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, filepath.Join(dir, "store/identity.json"))
+	write(t, filepath.Join(dir, "manifests/added.yaml"))
+	if err := os.WriteFile(filepath.Join(dir, "version"), []byte(`{"format":2,"place":{"boot":"another"}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := undo(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range append(kept, "manifests/added.yaml") {
+		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
+			t.Error(err)
+		}
+	}
+	if _, err := os.Stat(filepath.Join(dir, "store/identity.json")); err == nil {
+		t.Error("the store is still there")
 	}
 }
 

@@ -37,6 +37,8 @@ type reporter struct {
 	dataDir string
 	// restarting, if not nil, reports whether the process stops for an upgrade.
 	restarting func() bool
+	// offers say what can be done with the data of an earlier installation.
+	offers []string
 
 	mu sync.Mutex // Step is called concurrently
 }
@@ -111,11 +113,25 @@ func (r *reporter) forgetToken() {
 	}
 }
 
+// offer shows the offers, once.
+func (r *reporter) offer() {
+	if r.terminal {
+		printOffers(r.out, r.offers)
+	} else {
+		for _, offer := range r.offers {
+			slog.Warn(offer)
+		}
+	}
+	r.offers = nil
+}
+
 // Ready implements server.Observer.
 func (r *reporter) Ready(s server.Summary) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.forgetToken()
+	rememberDisks(r.dataDir)
+	defer r.offer()
 	r.notify.ready("serving "+s.URL, s.Healthy)
 	r.state.Ready(runstate.Summary{URL: s.URL, Dashboard: s.Dashboard, Node: s.Node, Kubeconfig: s.Kubeconfig, Witness: s.Witness})
 	if s.Witness {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -16,25 +15,32 @@ import (
 
 	"skiff/internal/datadir"
 	"skiff/internal/hostnet"
+	"skiff/internal/mounts"
 	"skiff/proxy"
 	"skiff/proxy/overlay"
 	"skiff/runtime/instance"
 )
 
+const flagDeleteData = "delete-data"
+
 func uninstallCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "uninstall",
-		Usage:     "stop skiff and its containers, and remove everything that it has created",
-		UsageText: "skiff uninstall [--yes]",
+		Usage:     "stop skiff and its containers, and remove it; volumes and backups stay",
+		UsageText: "skiff uninstall [--yes] [--delete-data]",
 		Description: `A server or node leaves its cluster first; the last server's cluster is removed with it. Then this
 stops the server or agent that uses the data directory, and removes the containers with their
-networks, mounts and cgroups, the kernel rules, the data directory and the kubeconfig. It also removes
+networks, mounts and cgroups, the kernel rules, the cluster's state and the kubeconfig. It also removes
 what ` + "`skiff install`" + ` has made: the service, the configuration and the executable. A service that
-you have made yourself must be disabled first.`,
+you have made yourself must be disabled first.
+
+Volumes, their trash and backups stay, and a new installation offers to take them over. Files that
+skiff has not made always stay, also in its own folders.`,
 		Flags: append([]cli.Flag{
 			configFlag(), dataDirFlag(),
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask for confirmation", DisableDefaultText: true},
-			&cli.BoolFlag{Name: "force", Usage: "remove a server even if it cannot leave its cluster; the others then lack its vote, and may become read-only", DisableDefaultText: true},
+			&cli.BoolFlag{Name: flagDeleteData, Usage: "also delete this box's volumes, their trash and the backups in the data directory, for good", DisableDefaultText: true},
+			&cli.BoolFlag{Name: "force", Usage: "go on if a disk is missing, or a server cannot leave its cluster; the others then lack its vote, and may become read-only", DisableDefaultText: true},
 		}, kubeconfigFlags("administrator's kubeconfig, if data-dir does not record its path")...),
 		Action: runUninstall,
 	}
@@ -51,13 +57,20 @@ func runUninstall(c *cli.Context) error {
 	if err := requireRoot("skiff uninstall"); err != nil {
 		return err
 	}
-	marker, err := mustBeOurs(dir)
-	if err != nil {
-		return err
+	if err := datadir.CheckDisks(dir); err != nil && !c.Bool("force") {
+		return fmt.Errorf("uninstall: %w; nothing was removed", err)
 	}
 	service, err := installedService(dir)
 	if err != nil {
 		return fmt.Errorf("uninstall: %w", err)
+	}
+	data := findKept(c.Context, dir)
+	marker, err := mustBeOurs(dir, service != nil || !data.isEmpty())
+	if err != nil {
+		return err
+	}
+	if c.Bool(flagDeleteData) && data.volumesErr != nil && marker != nil {
+		return fmt.Errorf("uninstall: %w; nothing was removed", data.volumesErr)
 	}
 	owner, err := mayStop(dir, service)
 	if err != nil {
@@ -69,7 +82,7 @@ func runUninstall(c *cli.Context) error {
 	}
 	defer leaving.close()
 	if !c.Bool("yes") {
-		if err := confirm(c, dir, leaving.what(), owner); err != nil {
+		if err := confirm(c, data, leaving.what(), owner); err != nil {
 			return err
 		}
 	}
@@ -86,7 +99,7 @@ func runUninstall(c *cli.Context) error {
 	}
 	defer lock.Close()
 	kubeconfig := cmp.Or(c.String(flagKubeconfig), c.String(flagWriteKubeconfig))
-	r := remover{dir: dir, marker: marker, what: leaving.what(), kubeconfig: kubeconfig, removeService: removeNetwork(dir), notes: notes}
+	r := remover{dir: dir, marker: marker, what: leaving.what(), kubeconfig: kubeconfig, removeService: removeNetwork(dir), notes: notes, deleteData: c.Bool(flagDeleteData)}
 	if err := r.run(c.Context); err != nil {
 		return fmt.Errorf("uninstall: %w", err)
 	}
@@ -99,7 +112,7 @@ func runUninstall(c *cli.Context) error {
 		return fmt.Errorf("uninstall: %w", err)
 	}
 	r.notes = append(r.notes, left...)
-	r.report(c.App.Writer)
+	r.report(c.Context, c.App.Writer)
 	return nil
 }
 
@@ -134,7 +147,7 @@ func mayStop(dir string, service *installed) (*datadir.Owner, error) {
 	return owner, nil
 }
 
-func confirm(c *cli.Context, dir, what string, owner *datadir.Owner) error {
+func confirm(c *cli.Context, data kept, what string, owner *datadir.Owner) error {
 	if !isTerminal(os.Stdin) {
 		return usagef("uninstall: there is no terminal to ask for confirmation; pass --yes to remove %s and everything that runs from it", what)
 	}
@@ -142,21 +155,20 @@ func confirm(c *cli.Context, dir, what string, owner *datadir.Owner) error {
 	if owner != nil {
 		stops = fmt.Sprintf("stops %s, ", owner)
 	}
-	fmt.Fprintf(c.App.Writer, "This %sstops all containers of %s, and deletes its data%s for good. Type yes to continue: ", stops, what, volumes(dir))
+	fmt.Fprintf(c.App.Writer, "This %sstops all containers of %s, and deletes its state and images.\n", stops, what)
+	if lines := data.list(); len(lines) > 0 {
+		fate := "It keeps"
+		if c.Bool(flagDeleteData) {
+			fate = "It also deletes, for good"
+		}
+		fmt.Fprintf(c.App.Writer, "%s:\n  %s\n", fate, strings.Join(lines, "\n  "))
+	}
+	fmt.Fprint(c.App.Writer, "Type yes to continue: ")
 	answer, err := bufio.NewReader(os.Stdin).ReadString('\n')
 	if err != nil || strings.TrimSpace(answer) != "yes" {
 		return errors.New("uninstall: nothing was removed")
 	}
 	return nil
-}
-
-// volumes says how many persistent volumes are deleted with the data directory.
-func volumes(dir string) string {
-	found, err := filepath.Glob(filepath.Join(dir, "volumes", "[^.]*"))
-	if err != nil || len(found) == 0 {
-		return ""
-	}
-	return fmt.Sprintf(", including %d persistent volumes,", len(found))
 }
 
 // stopTimeout is longer than the 10 s that a server or an agent may take.
@@ -165,15 +177,21 @@ const stopTimeout = 20 * time.Second
 // takeOver stops the owner and takes its lock, so that no other process uses the directory. It
 // returns nil if the directory does not exist.
 func takeOver(ctx context.Context, dir string, owner *datadir.Owner) (*os.File, error) {
-	if owner != nil {
-		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
-		defer cancel()
-		if err := owner.Stop(ctx); err != nil {
-			return nil, err
-		}
+	if err := stopOwner(ctx, owner); err != nil {
+		return nil, err
 	}
-	if _, err := os.Stat(dir); os.IsNotExist(err) {
+	if _, err := os.Stat(dir); os.IsNotExist(err) || mounts.CheckPresent(dir) != nil {
 		return nil, nil
 	}
 	return datadir.Lock(dir, datadir.Uninstall)
+}
+
+// stopOwner stops the process that uses a data directory, which is nil if there is none.
+func stopOwner(ctx context.Context, owner *datadir.Owner) error {
+	if owner == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	return owner.Stop(ctx)
 }

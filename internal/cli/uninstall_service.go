@@ -46,16 +46,16 @@ func (i *installed) remove(ctx context.Context) (notes []string, err error) {
 	return notes, nil
 }
 
-// undoStart returns a function that removes everything that a first start in the data directory has
-// created. Files that users have put there before, such as images, stay.
+// undoStart returns a function that removes what a first start in the data directory has created.
+// As with `skiff uninstall`, volumes, backups and the user's files stay.
 func undoStart(dir string) (func(context.Context) error, error) {
-	entries, err := os.ReadDir(dir)
+	_, err := os.Stat(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	r := remover{dir: dir, removeService: removeNetwork(dir), keepDir: err == nil}
-	for _, e := range entries {
-		r.keep = append(r.keep, e.Name())
+	r := remover{dir: dir, removeService: removeNetwork(dir), unused: true, keepDir: err == nil}
+	if datadir.WasUsed(dir) { // it has a cluster, and has only lost its marker
+		return func(context.Context) error { return nil }, nil
 	}
 	return func(ctx context.Context) error {
 		if r.marker, err = datadir.ReadMarker(dir); err != nil {

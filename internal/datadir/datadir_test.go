@@ -210,32 +210,6 @@ func TestRole(t *testing.T) {
 	}
 }
 
-// TestForeign checks that existing files are recorded, except for those that belong to skiff.
-func TestForeign(t *testing.T) {
-	for name, tc := range map[string]struct {
-		dirs, want []string
-	}{
-		"somebody's home":  {[]string{"Documents", "images", ".config"}, []string{".config", "Documents"}},
-		"a disk":           {[]string{"lost+found"}, []string{"lost+found"}},
-		"an older version": {[]string{"store", "pki", "pods"}, nil},
-	} {
-		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			for _, d := range tc.dirs {
-				if err := os.Mkdir(filepath.Join(dir, d), 0o700); err != nil {
-					t.Fatal(err)
-				}
-			}
-			closed(t, open(t, dir))
-			d := open(t, dir)
-			defer closed(t, d)
-			if got := d.Marker().Foreign; !slices.Equal(got, tc.want) {
-				t.Errorf("foreign: %q, want %q", got, tc.want)
-			}
-		})
-	}
-}
-
 func TestLock(t *testing.T) {
 	dir := t.TempDir()
 	if owner, err := datadir.OwnerOf(dir); owner != nil || err != nil {

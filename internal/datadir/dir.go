@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"skiff/internal/atomicfile"
+	"skiff/internal/mounts"
 )
 
 // Dir is a data directory that this process uses.
@@ -19,10 +20,14 @@ type Dir struct {
 
 // Open creates the directory if needed, locks it, and marks it as used by this version. It returns
 // an InUseError if another process is using it, a NewerError if a newer version has used it, and a
-// RoleError if a process with another role has. In the last two cases, it does not change anything.
+// RoleError if a process with another role has. In the last two cases, it does not change anything, nor if
+// the directory's disk is missing (mounts.MissingError), or it has somebody else's files with Skiff's names.
 func Open(path string, as Role) (*Dir, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkStart(path); err != nil {
 		return nil, err
 	}
 	made, err := makeAll(path, 0o700)
@@ -45,12 +50,8 @@ func (d *Dir) open(made []string) error {
 	if err != nil {
 		return err
 	}
-	var foreign []string
 	if m == nil {
-		m = &Marker{}
-		if foreign, err = foreignNames(d.path); err != nil {
-			return err
-		}
+		m = &Marker{Found: found(d.path)}
 	}
 	if err := m.check(d.path, d.role); err != nil {
 		return err
@@ -58,9 +59,11 @@ func (d *Dir) open(made []string) error {
 	d.marker = *m
 	return d.Update(func(m *Marker) {
 		m.setVersion()
+		if last, _ := m.LastPlace(d.path); last.Path != "" {
+			m.Place = last // for Settle, which needs the namespace that an earlier version has used
+		}
 		m.NetNS = currentNetNS()
 		m.addExternal(made...)
-		m.Foreign = append(m.Foreign, foreign...)
 	})
 }
 
@@ -97,6 +100,9 @@ func (d *Dir) Update(change func(*Marker)) error {
 
 // MakeExternal creates a directory outside of the data directory, unless it exists, and records it.
 func (d *Dir) MakeExternal(path string) error {
+	if err := mounts.CheckPresent(path); err != nil {
+		return err
+	}
 	if _, err := os.Stat(path); err == nil {
 		return nil
 	}

@@ -14,5 +14,6 @@
 //	lock      held (flock) by the process that works in the directory; says which one
 //	version   the Marker, JSON
 //
-// Both have mode 0600. layout.go names the rest.
+// Both have mode 0600. entries.go has the table of everything else that Skiff makes in the directory; only
+// that is ever deleted.
 package datadir

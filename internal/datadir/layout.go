@@ -23,6 +23,14 @@ const (
 	RegistriesFile = "registries.yaml"
 	// StaticDir contains the users' archives of Helm charts.
 	StaticDir = "static"
+	// BackupsDir is the default place of regular backups. PassphrasesDir contains the passphrases for the backups of
+	// clusters that were uninstalled.
+	BackupsDir     = "backups"
+	PassphrasesDir = "backup-passphrases"
+	// VolumesDir is the default place of a node's local volumes. VolumesFile says which disks have some, and stays as long
+	// as they do.
+	VolumesDir  = "volumes"
+	VolumesFile = "volumes.json"
 )
 
 // PKI returns the directory of the CAs and certificates in the data directory dir.

@@ -17,6 +17,7 @@ const (
 	Server    Role = "server"
 	Agent     Role = "agent"
 	Uninstall Role = "uninstall"
+	Killall   Role = "killall"
 )
 
 func lockFile(dir string) string { return filepath.Join(dir, "lock") }
@@ -29,6 +30,9 @@ func record(pid int, as Role) []byte { return fmt.Appendf(nil, "%-10d %-12s\n", 
 // file is closed or the process exits. Lock returns an InUseError if another process has the
 // lock.
 func Lock(dir string, as Role) (*os.File, error) {
+	if _, err := os.Stat(markerFile(dir)); err != nil && lastRole(dir) == "" && len(find(dir, "lock")) > 0 && !isEmpty(lockFile(dir)) {
+		return nil, notOurs(dir, lockFile(dir))
+	}
 	f, err := os.OpenFile(lockFile(dir), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err

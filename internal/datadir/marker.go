@@ -57,14 +57,24 @@ type Marker struct {
 	// External are the directories and files outside of the data directory that were created on its
 	// behalf, outer ones first.
 	External []string `json:"made,omitempty"`
-	// Foreign are the names that existed in the directory before skiff used it.
+	// Foreign are names that are kept with all that is below them. Earlier versions have recorded here what existed in the
+	// directory before its first use.
 	Foreign []string `json:"foreign,omitempty"`
+	// Found are the relative paths that existed before the first use, although Skiff would have made them: the token, and
+	// empty folders.
+	Found []string `json:"found,omitempty"`
+	// Place is where the directory was last used; see LastPlace.
+	Place Place `json:"at,omitzero"`
+	// BackupTo is where the server's regular backups go, and AuditLog its audit log, if that is not the default.
+	BackupTo string `json:"backupTo,omitempty"`
+	AuditLog string `json:"auditLog,omitempty"`
 }
 
 func (m *Marker) clone() Marker {
 	c := *m
 	c.ClusterDNS, c.External, c.Foreign = slices.Clone(m.ClusterDNS), slices.Clone(m.External), slices.Clone(m.Foreign)
 	c.ClusterCIDRs, c.ServiceCIDRs = slices.Clone(m.ClusterCIDRs), slices.Clone(m.ServiceCIDRs)
+	c.Found = slices.Clone(m.Found)
 	return c
 }
 
@@ -98,14 +108,20 @@ func ReadMarker(dir string) (*Marker, error) {
 		return nil, nil
 	}
 	if err := json.Unmarshal(b, &m); err != nil {
-		return nil, fmt.Errorf("%s is damaged, restore it from a backup or remove it: %w", markerFile(dir), err)
+		return nil, fmt.Errorf("%s is damaged, or not skiff's: move it away, or choose another directory: %w", markerFile(dir), err)
+	}
+	if m.Format == 0 {
+		return nil, notOurs(dir, markerFile(dir))
 	}
 	return &m, nil
 }
 
 // CheckUsable returns a NewerError if a newer version used the directory last, and a RoleError if
-// the directory is for another role.
+// the directory is for another role. It also returns the other errors for which Open refuses a directory.
 func CheckUsable(dir string, as Role) error {
+	if err := checkStart(dir); err != nil {
+		return err
+	}
 	m, err := ReadMarker(dir)
 	if err != nil || m == nil {
 		return err

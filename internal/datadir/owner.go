@@ -48,10 +48,18 @@ func OwnerOf(dir string) (*Owner, error) {
 
 // BeingRemoved reports whether the last process that has used a data directory was an uninstall. Then the directory
 // has left its cluster, and may lack any file.
-func BeingRemoved(dir string) bool {
-	b, err := os.ReadFile(lockFile(dir))
-	fields := strings.Fields(string(b))
-	return err == nil && len(fields) == 2 && Role(fields[1]) == Uninstall
+func BeingRemoved(dir string) bool { return lastRole(dir) == Uninstall }
+
+// lastRole returns the role of the last process that has locked a directory, "" if there is none, or if the file is not
+// a lock of Skiff.
+func lastRole(dir string) Role {
+	b, _ := os.ReadFile(lockFile(dir))
+	var pid int
+	var as Role
+	if _, err := fmt.Sscan(string(b), &pid, &as); err != nil || !bytes.Equal(b, record(pid, as)) {
+		return ""
+	}
+	return as
 }
 
 // holds reports whether the process has the lock file open.

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/moby/sys/mountinfo"
 )
 
 // At returns the mount points at and below directories, in the order in which they were mounted. Their names begin
@@ -21,7 +23,26 @@ func At(dirs ...string) ([]string, error) {
 	for i, m := range infos {
 		all[i] = m.Mountpoint
 	}
-	return at(all, dirs), nil
+	for _, dir := range dirs {
+		markHidden(infos, all, resolve(all, dir))
+	}
+	return at(slices.DeleteFunc(all, func(point string) bool { return point == "" }), dirs), nil
+}
+
+// markHidden clears those points below dir that a later mount above dir hides, such as a new disk with a copy of dir.
+// Their paths lead elsewhere now, so they can neither be used nor unmounted.
+func markHidden(infos []*mountinfo.Info, points []string, dir string) {
+	covered := map[int]bool{} // by ID: dir cannot be reached in these mounts
+	for _, m := range infos {
+		if strings.HasPrefix(dir, m.Mountpoint+"/") {
+			covered[m.Parent] = true
+		}
+	}
+	for i, m := range infos {
+		if covered[m.Parent] && strings.HasPrefix(m.Mountpoint+"/", dir+"/") {
+			covered[m.ID], points[i] = true, ""
+		}
+	}
 }
 
 func at(all, dirs []string) (points []string) {

@@ -16,10 +16,13 @@ import (
 // A disk that is mounted by hand or by a script is declared nowhere, and when it is missing, so is everything on it.
 // A note beside its mount point, on the file system below, remains.
 
+// NoteExtension is the end of the names of these notes.
+const NoteExtension = ".skiff-disk"
+
 const noteText = "Skiff has files on the disk that is mounted next to this file, and does not write there while the disk is missing.\n"
 
 func notePath(point string) string {
-	return filepath.Join(filepath.Dir(point), "."+filepath.Base(point)+".skiff-disk")
+	return filepath.Join(filepath.Dir(point), "."+filepath.Base(point)+NoteExtension)
 }
 
 // hasNote ignores the files of other users, who could otherwise keep Skiff from starting.
@@ -66,6 +69,13 @@ func traceAll(paths []string) (all []string) {
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+// HasDisk reports whether dir is the mount point of a disk, or of another directory.
+func HasDisk(dir string) bool {
+	all, _ := list()
+	dirs, _ := trace(dir)
+	return len(dirs) > 0 && hasDisk(all, dirs[len(dirs)-1])
 }
 
 // hasDisk reports whether something else is mounted at dir than dir itself, which the kubelet mounts to change its

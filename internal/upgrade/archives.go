@@ -6,8 +6,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"skiff/internal/atomicfile"
+	"skiff/internal/mounts"
 	"skiff/internal/release"
 )
 
@@ -36,6 +38,9 @@ func (d Archives) Put(a release.Archive, r io.Reader) error {
 		return err
 	}
 	dir := filepath.Dir(d.Path(a))
+	if err := mounts.CheckPresent(dir); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -51,9 +56,17 @@ func (d Archives) removeUpTo(version string) error {
 	entries, _ := os.ReadDir(d.dir()) // usually, there is no such directory
 	var errs []error
 	for _, e := range entries {
-		if release.CheckVersion(e.Name()) == nil && release.Compare(e.Name(), version) <= 0 {
-			errs = append(errs, os.RemoveAll(filepath.Join(d.dir(), e.Name())))
+		if !e.IsDir() || release.CheckVersion(e.Name()) != nil || release.Compare(e.Name(), version) > 0 {
+			continue
 		}
+		dir := filepath.Join(d.dir(), e.Name())
+		files, _ := os.ReadDir(dir)
+		for _, f := range files {
+			if is, _ := filepath.Match("skiff-*.tar.gz*", strings.TrimPrefix(f.Name(), ".")); is { // or the draft of one
+				errs = append(errs, os.Remove(filepath.Join(dir, f.Name())))
+			}
+		}
+		_ = os.Remove(dir) // fails if it has files of the user
 	}
 	return errors.Join(errs...)
 }

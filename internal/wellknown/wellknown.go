@@ -128,6 +128,23 @@ func Unmount(dataDir string) error {
 	return errors.Join(errs...)
 }
 
+// UnmountCopy removes the mounts that show the directory which the data directory was copied from, wherever that is now.
+// It is recognized by its entries, whose names have the IDs of pods and containers.
+func UnmountCopy(dataDir string) error {
+	var errs []error
+	for _, p := range Paths {
+		entries, _ := os.ReadDir(filepath.Join(dataDir, p.Dir))
+		copied := slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+			_, err := os.Lstat(filepath.Join(p.At, e.Name()))
+			return err == nil
+		})
+		if mounts, _ := p.mounts(); copied && len(mounts) > 0 {
+			errs = append(errs, p.unmount())
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // shows reports whether the data directory's directory is mounted at the path.
 func (p Path) shows(dataDir string) (bool, error) {
 	mounts, err := p.mounts()

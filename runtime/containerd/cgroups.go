@@ -93,25 +93,29 @@ func (c *PurgeConfig) cgroups() ([]string, error) {
 
 // killCgroups kills all processes in the cgroups that list returns.
 func killCgroups(ctx context.Context, list func() ([]string, error)) error {
-	return killUntilGone(ctx, "containers", func() ([]int, error) {
-		dirs, err := list()
+	return killUntilGone(ctx, "containers", func() ([]int, error) { return processesIn(list) })
+}
+
+// processesIn returns the processes in the cgroups that list returns.
+func processesIn(list func() ([]string, error)) ([]int, error) {
+	dirs, err := list()
+	if err != nil {
+		return nil, err
+	}
+	var pids []int
+	for _, dir := range dirs {
+		data, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
 		if err != nil {
-			return nil, err
+			continue // a threaded cgroup, or one that was just removed
 		}
-		var pids []int
-		for _, dir := range dirs {
-			data, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
-			if err != nil {
-				continue // a threaded cgroup, or one that was just removed
-			}
-			for _, field := range strings.Fields(string(data)) {
-				if pid, err := strconv.Atoi(field); err == nil && pid > 0 && alive(pid) {
-					pids = append(pids, pid)
-				}
+		for _, field := range strings.Fields(string(data)) {
+			if pid, err := strconv.Atoi(field); err == nil && pid > 0 && alive(pid) {
+				pids = append(pids, pid)
 			}
 		}
-		return pids, nil
-	})
+	}
+	slices.Sort(pids) // cgroup v1 has each process once for each controller
+	return slices.Compact(pids), nil
 }
 
 // removeCgroups removes the cgroups that list returns.

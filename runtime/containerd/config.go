@@ -26,8 +26,10 @@ type Layout struct {
 }
 
 // LayoutFor returns the directories of a data directory's instance.
-func LayoutFor(dataDir string) Layout {
-	run := instance.Of(dataDir).RunDir()
+func LayoutFor(dataDir string) Layout { return layoutOf(dataDir, instance.Of(dataDir)) }
+
+func layoutOf(dataDir string, in instance.Instance) Layout {
+	run := in.RunDir()
 	return Layout{
 		Root:      filepath.Join(dataDir, "containerd"),
 		State:     filepath.Join(run, "containerd"),

@@ -13,6 +13,8 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/rmtree"
 )
 
 // If a daemon is killed while it creates sandboxes, it leaves shims with incomplete bundles and
@@ -32,7 +34,7 @@ func (l Layout) removeDeletedBundles() error {
 	}
 	errs := make([]error, len(bundles))
 	for i, dir := range bundles {
-		errs[i] = os.RemoveAll(dir)
+		errs[i] = rmtree.Remove(dir)
 	}
 	return errors.Join(errs...)
 }

@@ -61,14 +61,16 @@ const PodLink = "eth0"
 
 // PurgeFor returns what Purge removes for a data directory: everything that its instance created
 // outside of it, and containerd's directories inside.
-func PurgeFor(dataDir string) PurgeConfig {
-	in := instance.Of(dataDir)
-	c := PurgeConfig{
-		Layout:       LayoutFor(dataDir),
-		CgroupParent: in.CgroupParent(),
-		Network:      cni.ConfigFor(dataDir, nil, 0),
-		// Other mounts in the data directory belong to the user.
-		Volumes: []string{filepath.Join(dataDir, "pods"), filepath.Join(dataDir, "kubelet")},
+func PurgeFor(dataDir string) PurgeConfig { return PurgeOf(dataDir, dataDir, instance.Of(dataDir)) }
+
+// PurgeOf is like PurgeFor, for the instance that the directory had at an earlier path, from.
+func PurgeOf(dataDir, from string, in instance.Instance) PurgeConfig {
+	c := PurgeConfig{Layout: layoutOf(dataDir, in), CgroupParent: in.CgroupParent(), Network: cni.ConfigForInstance(in)}
+	for _, dir := range []string{dataDir, from} { // other mounts in the data directory belong to the user
+		c.Volumes = append(c.Volumes, filepath.Join(dir, "pods"), filepath.Join(dir, "kubelet"))
+	}
+	if _, err := os.Stat(c.SandboxDir("")); err != nil {
+		return c // the directory may be missing, or somebody else's
 	}
 	if dir, err := payload.Stage(filepath.Join(dataDir, "bin"), payload.Runc); err == nil {
 		c.Runc = filepath.Join(dir, payload.Runc)

@@ -37,6 +37,8 @@ type PurgeConfig struct {
 	// Volumes are directories of pods' volumes. Mounts at and below them are removed, as well as
 	// those below the Layout's directories.
 	Volumes []string
+	// Keep are the directories of the Layout that are not deleted.
+	Keep []string
 }
 
 // CNICache is the directory in which libcni caches results. The path is hard-coded, and shared with
@@ -64,7 +66,9 @@ func Purge(ctx context.Context, c PurgeConfig) error {
 		return errors.Join(errs...)
 	}
 	for _, dir := range []string{c.State, c.SocketDir, c.Run, c.Root} {
-		errs = append(errs, removeDir(dir))
+		if !slices.Contains(c.Keep, dir) {
+			errs = append(errs, removeDir(dir))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -120,7 +124,9 @@ func killShims(ctx context.Context, c PurgeConfig) error {
 func mountPoints(c PurgeConfig) ([]string, error) {
 	own := slices.DeleteFunc([]string{c.Run, c.Root}, func(dir string) bool { return dir == "" })
 	points, err := mounts.At(slices.Concat(own, c.Volumes)...)
-	return slices.DeleteFunc(points, func(p string) bool { return slices.Contains(own, p) }), err
+	return slices.DeleteFunc(points, func(p string) bool {
+		return slices.Contains(own, p) || slices.Contains(c.Volumes, p) && mounts.HasDisk(p)
+	}), err
 }
 
 // unmount removes the mounts in reverse order, because they may be stacked.

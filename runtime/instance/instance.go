@@ -29,12 +29,16 @@ func Of(dataDir string) Instance {
 	if abs, err := filepath.Abs(dataDir); err == nil {
 		dataDir = abs
 	}
-	isDefault := dataDir == DefaultDataDir
 	if real, err := filepath.EvalSymlinks(dataDir); err == nil {
-		dataDir = real
+		return At(dataDir, real)
 	}
-	sum := sha256.Sum256([]byte(dataDir))
-	return Instance{id: hex.EncodeToString(sum[:4]), isDefault: isDefault}
+	return At(dataDir, dataDir)
+}
+
+// At returns the instance that a data directory had when its absolute path led to the one without links, real.
+func At(dataDir, real string) Instance {
+	sum := sha256.Sum256([]byte(real))
+	return Instance{id: hex.EncodeToString(sum[:4]), isDefault: dataDir == DefaultDataDir}
 }
 
 // OfBridge returns the instance that a bridge belongs to, and false if link is not such a bridge.

@@ -81,7 +81,7 @@ func readManifest(files fs.FS) (*manifest, error) {
 		return nil, fmt.Errorf("read the payload's manifest: %w", err)
 	}
 	sum := sha256.Sum256(data)
-	m.id = hex.EncodeToString(sum[:6])
+	m.id = hex.EncodeToString(sum[:idSize])
 	return m, nil
 }
 
@@ -99,3 +99,6 @@ func Entries() ([]Entry, error) {
 	}
 	return m.Entries, nil
 }
+
+// idSize is the length of the ID of a build, in bytes.
+const idSize = 6

@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
+
+	"skiff/internal/rmtree"
 )
 
 // maxParallel limits the executables that are extracted in parallel. Each needs about 10 MB,
@@ -138,12 +140,22 @@ func Prune(binDir, current string, inUse func(dir string) bool) error {
 	var errs []error
 	for _, e := range entries {
 		dir := filepath.Join(binDir, e.Name())
-		if !e.IsDir() || dir == current || inUse(dir) {
+		if !e.IsDir() || !isBuild(dir) || dir == current || inUse(dir) {
 			continue
 		}
-		errs = append(errs, os.RemoveAll(dir))
+		errs = append(errs, rmtree.Remove(dir))
 	}
 	return errors.Join(errs...)
+}
+
+// isBuild reports whether Stage has made a directory. The user may have others in binDir.
+func isBuild(dir string) bool {
+	id, err := hex.DecodeString(filepath.Base(dir))
+	if err != nil || len(id) != idSize {
+		return false
+	}
+	_, err = os.Lstat(filepath.Join(dir, recordFile))
+	return err == nil
 }
 
 func inode(info os.FileInfo) (ino uint64, ctime int64) {

@@ -199,20 +199,22 @@ func TestDamagedPayload(t *testing.T) {
 	}
 }
 
+// TestPrune checks that only unused builds are removed, and none of the user's directories.
 func TestPrune(t *testing.T) {
+	const current, used, old = "00000000000c", "00000000000e", "00000000000f"
 	bin := t.TempDir()
-	for _, d := range []string{"current", "used", "old"} {
-		if err := os.Mkdir(filepath.Join(bin, d), 0o755); err != nil {
+	for dir, file := range map[string]string{current: recordFile, used: recordFile, old: recordFile, "202601011200": "photo", "scripts": recordFile} {
+		if err := errors.Join(os.Mkdir(filepath.Join(bin, dir), 0o755), os.WriteFile(filepath.Join(bin, dir, file), nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	err := Prune(bin, filepath.Join(bin, "current"), func(dir string) bool { return filepath.Base(dir) == "used" })
+	err := Prune(bin, filepath.Join(bin, current), func(dir string) bool { return filepath.Base(dir) == used })
 	if err != nil {
 		t.Fatal(err)
 	}
 	left, _ := filepath.Glob(filepath.Join(bin, "*"))
-	if len(left) != 2 || filepath.Base(left[0]) != "current" || filepath.Base(left[1]) != "used" {
-		t.Errorf("left %v, want current and used", left)
+	if _, err := os.Stat(filepath.Join(bin, old)); err == nil || len(left) != 4 {
+		t.Errorf("left %v, want all but %s", left, old)
 	}
 }
 

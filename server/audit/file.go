@@ -14,6 +14,8 @@ import (
 	"gopkg.in/natefinch/lumberjack.v2"
 	"k8s.io/apiserver/pkg/apis/audit"
 	upstream "k8s.io/apiserver/pkg/audit"
+
+	"skiff/internal/mounts"
 )
 
 const (
@@ -65,6 +67,9 @@ func (f *file) queue(format string) *queue {
 func openFile(c Config) (*file, error) {
 	if c.Path == "-" {
 		return &file{out: os.Stdout}, nil
+	}
+	if err := mounts.CheckPresent(filepath.Dir(c.Path)); err != nil {
+		return nil, fmt.Errorf("audit-log-path: %w", err)
 	}
 	if err := os.MkdirAll(filepath.Dir(c.Path), 0o700); err != nil {
 		return nil, fmt.Errorf("audit-log-path: %w", err)

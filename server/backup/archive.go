@@ -158,12 +158,15 @@ type Archive struct {
 var ErrPassphrase = errors.New("wrong passphrase for this archive")
 
 // Open reads the header and the files of an archive, but not its state.
-func Open(r io.Reader, passphrase string) (*Archive, error) {
-	by, err := age.NewScryptIdentity(passphrase)
-	if err != nil {
-		return nil, err
+func Open(r io.Reader, passphrases ...string) (*Archive, error) {
+	by := make([]age.Identity, len(passphrases))
+	for i, passphrase := range passphrases {
+		var err error
+		if by[i], err = age.NewScryptIdentity(passphrase); err != nil {
+			return nil, err
+		}
 	}
-	plain, err := age.Decrypt(r, by)
+	plain, err := age.Decrypt(r, by...)
 	if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong {
 		return nil, ErrPassphrase
 	}

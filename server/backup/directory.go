@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"skiff/internal/atomicfile"
+	"skiff/internal/mounts"
 )
 
 // directory stores archives in a directory, which is created with the first archive.
@@ -18,6 +19,9 @@ func (d directory) path(name string) string { return filepath.Join(string(d), na
 
 // Put implements Storage.
 func (d directory) Put(ctx context.Context, name string, write func(io.Writer) error) error {
+	if err := mounts.CheckPresent(string(d)); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return err
 	}
@@ -45,6 +49,9 @@ func (d directory) Open(_ context.Context, name string) (io.ReadCloser, error) {
 
 // List implements Storage.
 func (d directory) List(context.Context) ([]File, error) {
+	if err := mounts.CheckPresent(string(d)); err != nil {
+		return nil, err
+	}
 	all, err := os.ReadDir(string(d))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -28,7 +28,7 @@ type Options struct {
 }
 
 // DefaultDir returns the default directory of backups in the data directory dataDir.
-func DefaultDir(dataDir string) string { return filepath.Join(dataDir, "backups") }
+func DefaultDir(dataDir string) string { return filepath.Join(dataDir, datadir.BackupsDir) }
 
 // Validate fills in defaults and returns all mistakes.
 func (o *Options) Validate(dataDir string) (errs []error) {

@@ -44,7 +44,7 @@ func TestBackup(t *testing.T) {
 	refused(t, first.Run("skiff", "backup", "restore", file), 1, `^skiff: backup restore: .* is in use by .*$`)
 	first.Stop()
 	refused(t, first.Run("skiff", "backup", "restore", file), 1, `^skiff: backup restore: .* contains a cluster: remove it with .skiff uninstall., or choose another --data-dir; nothing was changed$`)
-	first.Skiff("uninstall", "--yes")
+	first.Skiff("uninstall", "--yes", "--delete-data")
 	refused(t, first.Run("skiff", "backup", "restore", file), 1, `^skiff: backup restore: .*: unknown passphrase; pass --backup-passphrase-file$`)
 	refused(t, first.Run("skiff", "backup", "restore", file, "--backup-passphrase-file", client), 1, `^skiff: backup restore: .*: wrong passphrase for this archive; pass the right one with --backup-passphrase-file$`)
 
@@ -94,7 +94,7 @@ func TestBackupElsewhere(t *testing.T) {
 	first.Skiff("backup", "save", file)
 	write(t, key, first.Skiff("backup", "passphrase"))
 	first.Stop()
-	first.Skiff("uninstall", "--yes")
+	first.Skiff("uninstall", "--yes", "--delete-data")
 
 	refused(t, other.Run("env", "SKIFF_NODE_IP="+first.Addr.String(), other.Binary, "server"), 1, `^skiff: SKIFF_NODE_IP: this box has no address `)
 	if r := other.Run("env", "SKIFF_NODE_IP="+first.Addr.String(), other.Binary, "check"); r.Code != 1 || !strings.Contains(r.Stdout, "correct or omit SKIFF_NODE_IP") {

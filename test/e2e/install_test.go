@@ -58,7 +58,7 @@ func TestInstall(t *testing.T) {
 			}
 			b.must("sh", "-c", "until skiff kubectl get nodes 2>/dev/null | grep -q ' Ready '; do sleep 0.1; done")
 
-			b.must("skiff", "uninstall", "--yes")
+			b.must("skiff", "uninstall", "--yes", "--delete-data")
 			if left := b.Files().Minus(files); len(left) > 0 {
 				t.Errorf("files that are left: %q", left)
 			}
@@ -129,7 +129,36 @@ func TestInstallUpgrade(t *testing.T) {
 	if nodes := b.must("skiff", "kubectl", "get", "nodes"); !strings.Contains(nodes, "box ") {
 		t.Errorf("nodes:\n%s", nodes)
 	}
-	b.must("skiff", "uninstall", "--yes")
+	b.must("skiff", "uninstall", "--yes", "--delete-data")
+}
+
+// TestInstallMoved moves the data directory of a service, and installs it again over what an uninstall has kept.
+func TestInstallMoved(t *testing.T) {
+	b := newInstallable(t, container.Systemd, nil)
+	b.must(b.downloaded, "install")
+	b.must("skiff", "kubectl", "create", "configmap", "kept")
+	if r := b.Run("skiff", "install", "--data-dir", "/var/lib/ssd"); r.Code != 1 || !strings.Contains(r.Stderr, "/var/lib/ssd has no copy of it") {
+		t.Errorf("another, empty data directory: exit code %d\n%s", r.Code, r.Stderr)
+	}
+	b.must("skiff", "killall")
+	b.must("cp", "-a", "/var/lib/skiff", "/var/lib/ssd")
+	b.must("skiff", "install", "--data-dir", "/var/lib/ssd")
+	b.must("skiff", "kubectl", "get", "configmap", "kept")
+	if link := b.must("readlink", "/var/lib/kubelet"); link != "/var/lib/ssd/kubelet\n" {
+		t.Errorf("/var/lib/kubelet leads to %s", link)
+	}
+
+	b.must("mkdir", "-p", "/var/lib/ssd/backups")
+	const file = "/var/lib/ssd/backups/box_0a1b2c3d_000000000000007_21000101T000000Z.skiff"
+	b.must("skiff", "backup", "save", file)
+	if out := b.must("skiff", "uninstall", "--yes"); !strings.Contains(out, file) || !strings.Contains(out, "download or install skiff again") {
+		t.Errorf("output of uninstall:\n%s", out)
+	}
+	if out := b.must(b.downloaded, "install", "--data-dir", "/var/lib/ssd"); !strings.Contains(out, "skiff backup restore --data-dir /var/lib/ssd "+file) {
+		t.Errorf("the new installation does not offer the backup:\n%s", out)
+	}
+	b.must("skiff", "backup", "verify", file)
+	b.must("skiff", "uninstall", "--yes", "--delete-data")
 }
 
 // TestInstallRefused checks that a box on which skiff cannot run gets one line, and stays as it is.
@@ -174,7 +203,7 @@ func TestInstallReadOnlyUsr(t *testing.T) {
 		t.Errorf("output:\n%s", out)
 	}
 	b.must("systemctl", "is-active", "skiff")
-	b.must("/opt/bin/skiff", "uninstall", "--yes")
+	b.must("/opt/bin/skiff", "uninstall", "--yes", "--delete-data")
 	if left := b.Files().Minus(files); len(left) > 0 {
 		t.Errorf("files that are left: %q", left)
 	}

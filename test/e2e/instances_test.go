@@ -25,7 +25,7 @@ func TestInstances(t *testing.T) {
 	}
 	gone, stays := hosts[0], hosts[1]
 	containersBefore, stateBefore := containers(stays, "app=web"), stays.State()
-	gone.Skiff("uninstall", "--yes")
+	gone.Skiff("uninstall", "--yes", "--delete-data")
 	if err := gone.Wait(); err != nil {
 		t.Errorf("the server that was stopped: %v", err)
 	}

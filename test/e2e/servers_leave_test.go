@@ -42,7 +42,7 @@ func TestUninstallServer(t *testing.T) {
 		two.Start(join()...)
 		awaitVotes(t, one, 2)
 		stop()
-		if out := two.Skiff("uninstall", "--yes"); !strings.HasPrefix(out, "removed "+two.DataDir+" (a server; the cluster continues with one) and everything") || strings.Count(out, "\n") != 1 {
+		if out := two.Skiff("uninstall", "--yes", "--delete-data"); !strings.HasPrefix(out, "removed "+two.DataDir+" (a server; the cluster continues with one) and everything") || strings.Count(out, "\n") != 1 {
 			t.Errorf("%s: output of uninstall: %q", name, out)
 		}
 		if name == "running" {

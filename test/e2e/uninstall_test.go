@@ -61,7 +61,7 @@ func TestUninstall(t *testing.T) {
 // uninstall removes everything that was created on a host with a running process.
 func uninstall(t *testing.T, h *host.Host, before host.State, says string) {
 	t.Helper()
-	if out := h.Skiff("uninstall", "--yes"); !strings.Contains(out, says) || strings.Count(out, "\n") != 1 {
+	if out := h.Skiff("uninstall", "--yes", "--delete-data"); !strings.Contains(out, says) || strings.Count(out, "\n") != 1 {
 		t.Errorf("output of uninstall: %q", out)
 	}
 	if err := h.Wait(); err != nil {

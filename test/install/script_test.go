@@ -250,8 +250,9 @@ func TestInstalled(t *testing.T) {
 		b.refuses("skiff is not installed", installer, "--uninstall")
 		b.program("skiff", `echo "$@"`)
 		for args, want := range map[string]string{
-			"agent":                "install agent --bin-dir " + b.bin,
-			"--uninstall --data x": "uninstall --yes --data x",
+			"agent":                     "install agent --bin-dir " + b.bin,
+			"--uninstall --delete-data": "uninstall --yes --delete-data",
+			"--uninstall --data x":      "uninstall --yes --data x",
 		} {
 			if out, err := b.pipe(installer, strings.Fields(args)...); err != nil || out != want+"\n" {
 				t.Errorf("%s: %v\n%s", args, err, out)

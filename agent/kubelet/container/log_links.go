@@ -54,7 +54,7 @@ func PruneLogLinks(dir string) error {
 	var errs []error
 	for _, e := range entries {
 		link := filepath.Join(dir, e.Name())
-		if _, err := os.Stat(link); errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(link); errors.Is(err, fs.ErrNotExist) && filepath.Ext(link) == ".log" {
 			errs = append(errs, os.Remove(link))
 		}
 	}

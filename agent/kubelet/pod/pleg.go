@@ -10,6 +10,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/datadir"
 )
 
 // relistPeriod is how often all pods are listed in the runtime, even without events.
@@ -144,6 +145,7 @@ func (m *Manager) cleanupOrphans(known map[types.UID]bool) {
 	if err != nil {
 		m.cfg.Log.Error("cannot list pod directories", "err", err)
 	}
+	left = slices.DeleteFunc(left, func(uid types.UID) bool { return !datadir.IsPodDir(string(uid)) }) // the user's
 	if m.cfg.Cgroups != nil {
 		for uid := range m.cfg.Cgroups.Pods() {
 			left = append(left, uid)

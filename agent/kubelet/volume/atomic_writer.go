@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"skiff/internal/rmtree"
 )
 
 // dataLink is the symbolic link to the directory with the current content.
@@ -163,7 +165,7 @@ func removeOld(dir, current string) error {
 	}
 	for _, e := range entries {
 		if e.IsDir() && strings.HasPrefix(e.Name(), "..") && e.Name() != current {
-			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
+			if err := rmtree.Remove(filepath.Join(dir, e.Name())); err != nil {
 				return err
 			}
 		}

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"skiff/internal/mounts"
 )
 
 // hostPath returns the real path of a hostPath volume.
@@ -19,11 +21,16 @@ func (m *Manager) hostPath(path string) (string, error) {
 // checkHostPath checks that the path on the node has the expected type, and creates it if the type
 // is one of the OrCreate types.
 func checkHostPath(h *corev1.HostPathVolumeSource) error {
+	info, err := os.Stat(h.Path)
+	exists := err == nil
+	if !exists { // without a type, the runtime creates it
+		if err := mounts.CheckPresent(h.Path); err != nil {
+			return err
+		}
+	}
 	if h.Type == nil || *h.Type == corev1.HostPathUnset {
 		return nil
 	}
-	info, err := os.Stat(h.Path)
-	exists := err == nil
 	switch *h.Type {
 	case corev1.HostPathDirectoryOrCreate:
 		if !exists {

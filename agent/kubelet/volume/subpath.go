@@ -70,7 +70,8 @@ func (m *Manager) bind(fd int, target string) error {
 			return err
 		}
 	}
-	if err := os.RemoveAll(target); err != nil {
+	// Never recursively: another mount of the volume may be left here. A copied data directory has files here.
+	if err := os.Remove(target); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, unix.EBUSY) {
 		return err
 	}
 	if want.Mode&unix.S_IFMT == unix.S_IFDIR {

@@ -217,7 +217,7 @@ func TestOtherPods(t *testing.T) {
 		if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "skv0", MasterIndex: bridge.Index}, PeerName: "peer"}); err != nil {
 			t.Fatal(err)
 		}
-		if r := b.others(t.Context()); r.Verdict != Fail || !strings.Contains(r.Do, "skiff uninstall --data-dir") {
+		if r := b.others(t.Context()); r.Verdict != Fail || !strings.Contains(r.Do, "skiff killall --data-dir") {
 			t.Errorf("a pod: %+v", r)
 		}
 		b.Ranges["cluster-cidr"] = []netip.Prefix{netip.MustParsePrefix("10.52.0.0/16")}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -33,7 +34,11 @@ func (b Box) dataDir(context.Context) Result {
 	case errors.As(err, &newer):
 		return fail(b.DataDir+" was last used by a newer skiff, "+newer.Marker.Skiff, "install that version or a later one, or choose another --data-dir")
 	case err != nil:
-		return fail(err.Error(), "repair it, or choose another --data-dir")
+		found, do, _ := strings.Cut(err.Error(), ": ")
+		if errors.As(err, new(*os.PathError)) || do == "" {
+			found, do = err.Error(), "repair it, or choose another --data-dir"
+		}
+		return fail(found, do)
 	}
 	dir := existing(b.DataDir)
 	var fs unix.Statfs_t

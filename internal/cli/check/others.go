@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"skiff/internal/datadir"
 	"skiff/internal/distribution"
 	"skiff/internal/hostnet"
 	"skiff/runtime/containerd"
@@ -53,7 +54,12 @@ func (b Box) otherPods() Result {
 		if in, ok := instance.OfBridge(n.Link); ok {
 			dir = cmp.Or(containerd.DataDirOf(in), dir)
 		}
-		found, do := fmt.Sprintf("%d pods of the data directory %s are still running (%s)", n.Pods, dir, n.Link), "remove them with `skiff uninstall --data-dir "+dir+"`, or start skiff with that directory"
+		if m, _ := datadir.ReadMarker(b.DataDir); m != nil {
+			if last, ok := m.LastPlace(b.DataDir); ok && last.Path == dir {
+				continue // the data directory was moved, and its next start stops them
+			}
+		}
+		found, do := fmt.Sprintf("%d pods of the data directory %s are still running (%s)", n.Pods, dir, n.Link), "stop them with `skiff killall --data-dir "+dir+"`, or start skiff with that directory"
 		if b.Ranges == nil {
 			return warn(found, do)
 		}

@@ -83,8 +83,8 @@ func (r *Record) path(p string) string { return filepath.Join(r.root, p) }
 
 // accepts returns an error if the installation is another one than what is to be installed.
 func (r *Record) accepts(role datadir.Role, dataDir string) error {
-	if r == nil || r.Role == role && r.DataDir == dataDir {
-		return nil
+	if r == nil || r.Role == role {
+		return r.CheckDataDir(dataDir)
 	}
 	return fmt.Errorf("this box has a skiff %s with the data directory %s already: remove it first with `skiff uninstall`", r.Role, r.DataDir)
 }

@@ -141,6 +141,9 @@ func firstLine(text string) string {
 // Credentials returns why the administrator's credentials cannot be used, in one line that says what to
 // do, and nil if they can. path is where this box's server writes them.
 func (i *Instance) Credentials(path string, now time.Time) error {
+	if err := datadir.CheckDisks(i.DataDir); err != nil && !i.Running {
+		return fmt.Errorf("skiff is not running on this box: %w", err)
+	}
 	f, err := os.Open(path)
 	if err == nil {
 		f.Close()

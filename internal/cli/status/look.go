@@ -2,14 +2,18 @@ package status
 
 import (
 	"context"
+	"errors"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/internal/cli/check"
+	"skiff/internal/datadir"
+	"skiff/internal/mounts"
 	"skiff/internal/runstate"
 	"skiff/runtime/containerd/images"
 )
@@ -86,6 +90,10 @@ func reportOf(o *Options) *Report {
 // process reports that the server or agent does not run, or has failed before.
 func process(_ context.Context, o *Options, r *Report) []Problem {
 	i := &o.Instance
+	if err := datadir.CheckDisks(i.DataDir); errors.As(err, new(*mounts.MissingError)) {
+		what, do, _ := strings.Cut(err.Error(), ": ")
+		return []Problem{{what, do}}
+	}
 	switch {
 	case r.unknown:
 		return []Problem{onlyRoot}

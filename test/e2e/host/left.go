@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/moby/sys/mountinfo"
 
+	"skiff/internal/datadir"
 	"skiff/runtime/instance"
 )
 
@@ -39,10 +41,27 @@ func (h *Host) Left() []string {
 			h.t.Error(err)
 		}
 		for _, f := range found {
-			left = append(left, "file "+f)
+			if !isUsers(f) {
+				left = append(left, describeFile(f))
+			}
 		}
 	}
 	return left
+}
+
+// users are the names in a data directory that tests fill as a user would, and which uninstall keeps. So it does with
+// the passphrase of backups that are elsewhere.
+var users = []string{
+	"images", "manifests", "static", "static-pods", "registries", "registries.yaml", "ballast", "example", "saved", "new", "lost+found", datadir.PassphrasesDir,
+}
+
+func isUsers(path string) bool { return slices.Contains(users, filepath.Base(path)) }
+
+// describeFile also names what is in a directory, because that is missing from the table of package datadir.
+func describeFile(path string) string {
+	one, _ := filepath.Glob(path + "/*")
+	two, _ := filepath.Glob(path + "/*/*")
+	return strings.Join(slices.Concat([]string{"file", path}, one, two), " ")
 }
 
 // mounts returns the mount points below the instance's directories, in the order in which they were

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"skiff/internal/datadir"
 	"skiff/runtime/instance"
 )
 
@@ -93,7 +94,10 @@ func (p *place) environ() []string {
 // installed reports whether a server or an agent has used the data directory, or has at least
 // published that it cannot.
 func (p *place) installed() bool {
-	for _, path := range []string{filepath.Join(p.dataDir(), "version"), instance.Of(p.dataDir()).RunDir()} {
+	if volumes, _ := filepath.Glob(filepath.Join(p.dataDir(), "volumes", "*_*")); len(volumes) > 0 || len(datadir.Saved(p.dataDir())) > 0 {
+		return true // an uninstall has kept them
+	}
+	for _, path := range []string{filepath.Join(p.dataDir(), "version"), filepath.Join(p.dataDir(), datadir.VolumesFile), instance.Of(p.dataDir()).RunDir()} {
 		if _, err := os.Stat(path); err == nil {
 			return true
 		}
@@ -104,7 +108,7 @@ func (p *place) installed() bool {
 // uninstall removes everything that skiff has created. The other servers of the cluster may be gone
 // already.
 func (p *place) uninstall(binary string) error {
-	cmd := exec.Command("nsenter", p.enter(binary, "uninstall", "--yes", "--force")...)
+	cmd := exec.Command("nsenter", p.enter(binary, "uninstall", "--yes", "--force", "--delete-data")...)
 	cmd.Env = p.environ()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("skiff uninstall: %w\n%s", err, out)

@@ -44,7 +44,7 @@ func TestUpgradeCommand(t *testing.T) {
 			}
 			s.Run("sh", "-c", "[ ! -d /run/systemd/system ] || systemctl is-active skiff")
 			s.Run("sh", "-c", "cd /root && skiff support s.tar.gz && tar -xzf s.tar.gz && grep -q 'trying another version' skiff-support/skiff.log")
-			s.Run("skiff", "uninstall", "--yes")
+			s.Run("skiff", "uninstall", "--yes", "--delete-data")
 		})
 	}
 }

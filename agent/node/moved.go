@@ -1,0 +1,69 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+
+	"skiff/agent/kubelet/rootdir"
+	"skiff/internal/datadir"
+	"skiff/internal/distribution"
+	"skiff/internal/hostnet"
+	"skiff/internal/wellknown"
+	"skiff/proxy/overlay"
+	"skiff/runtime/containerd"
+	"skiff/runtime/instance"
+)
+
+// FollowMove prepares a start if the data directory is not where it was last used. Containers that still run from the
+// old place are stopped, because they would go on writing to the old copy of their volumes, while their pods start a
+// second time on the new one. For the node, that is like a reboot.
+func FollowMove(dir *datadir.Dir) error {
+	err := dir.Settle(func(last, now datadir.Place) error {
+		if target, _ := os.Readlink(rootdir.Path); last.Path != now.Path && target == rootdir.In(last.Path) {
+			if err := os.Remove(rootdir.Path); err != nil {
+				return err
+			}
+		}
+		was := instance.At(last.Path, last.Real)
+		same := was == instance.Of(now.Path) && (last.Files == "" || last.Files == now.Files)
+		hadNode := containerd.DataDirOf(was) != "" || dir.Marker().RuntimeEndpoint != "" && last.Files != ""
+		if same || last.NetNS.BeforeReboot() || !hadNode {
+			return nil
+		}
+		host, err := hostnet.LockNetwork()
+		if err != nil {
+			return fmt.Errorf("it was moved from %s while it was in use: %w", last.Path, err)
+		}
+		defer host.Close()
+		stopped, err := stopContainers(context.Background(), now.Path, last.Path, was)
+		if stopped {
+			slog.Warn("stopped the containers that still ran from the old place of the data directory; if it was copied, what they have written since is only in the old copy", "from", last.Real, "to", now.Real)
+		}
+		return errors.Join(err, wellknown.UnmountCopy(now.Path))
+	})
+	if err != nil {
+		return fmt.Errorf("data-dir: %w", err)
+	}
+	return nil
+}
+
+// StopContainers stops all containers of a data directory that no process uses, and removes their mounts and networks.
+// It deletes nothing in the directory.
+func StopContainers(ctx context.Context, dataDir string) error {
+	_, err := stopContainers(ctx, dataDir, dataDir, instance.Of(dataDir))
+	return err
+}
+
+// stopContainers stops the containers that an instance has started when dataDir was at another path, from.
+func stopContainers(ctx context.Context, dataDir, from string, in instance.Instance) (stopped bool, err error) {
+	c := containerd.PurgeOf(dataDir, from, in)
+	c.Shared, c.Keep = distribution.Exists(), []string{c.Root}
+	if in.RunDir() == instance.Of(dataDir).RunDir() {
+		c.Keep = append(c.Keep, c.Run) // it has the state of this process
+	}
+	stopped = containerd.Terminate(ctx, c)
+	return stopped, errors.Join(containerd.Purge(ctx, c), overlay.Remove(in.Overlay()), wellknown.Unmount(from))
+}
