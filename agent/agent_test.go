@@ -173,7 +173,7 @@ func TestRunFails(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(c.DataDir, "version"), []byte(`{"format":1,"role":"server"}`), 0o600); err != nil {
 				t.Fatal(err)
 			}
-		}, "^data-dir: .* belongs to a skiff server, not to a skiff agent: choose another directory, or remove its contents with `skiff uninstall`$"},
+		}, "^data-dir: .* belongs to a skiff server, not to a skiff agent: run it as that, or change its role with `skiff rejoin agent --server https://HOST:6443 --token TOKEN`, which keeps volumes and pods$"},
 		"another node's directory": {func(t *testing.T, c *Config) {
 			if err := os.WriteFile(filepath.Join(c.DataDir, "version"), []byte(`{"format":1,"role":"agent","node":"three"}`), 0o600); err != nil {
 				t.Fatal(err)

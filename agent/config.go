@@ -49,7 +49,7 @@ type Summary struct {
 }
 
 // dir returns the agent's subdirectory of the data directory.
-func (c *Config) dir() string { return filepath.Join(c.DataDir, "agent") }
+func (c *Config) dir() string { return filepath.Join(c.DataDir, datadir.AgentDir) }
 
 // openDataDir locks the data directory and sets c.NodeName. It fails if another process uses the
 // directory, a newer version has used it, or it belongs to a server or another node.

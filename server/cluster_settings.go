@@ -29,11 +29,16 @@ func (c *Config) joinServers(ctx context.Context, dir *datadir.Dir) (join.Server
 	if dir.Marker().Store != "" {
 		return joined, c.checkFounded(dir.Marker())
 	}
+	return c.joinInto(ctx, c.DataDir, nil)
+}
+
+// joinInto joins the cluster of c.Server, and writes what this server receives to the directory dir.
+func (c *Config) joinInto(ctx context.Context, dir string, again *membership.Rejoin) (join.ServerJoinResponse, error) {
 	if c.join.Hash == "" {
-		return joined, fmt.Errorf("%s: joining as a server needs a full token, run `skiff token create --role server` on another server", join.TokenKey(c.TokenFile))
+		return join.ServerJoinResponse{}, fmt.Errorf("%s: joining as a server needs a full token, run `skiff token create --role server` on another server", join.TokenKey(c.TokenFile))
 	}
 	return membership.Join(ctx, membership.JoinConfig{
-		DataDir: c.DataDir, Server: c.Server, Token: c.join, Name: c.NodeName, Witness: c.Witness, Encryption: &c.Encryption,
+		DataDir: dir, Server: c.Server, Token: c.join, Name: c.NodeName, Witness: c.Witness, Encryption: &c.Encryption, Rejoin: again,
 		Accept: func(m join.ServerJoinResponse) error {
 			if err := errors.Join(c.checkJoinedDatastore(m), c.mergeClusterSettings(m, true)); err != nil {
 				return err
@@ -52,7 +57,7 @@ func (c *Config) checkFounded(m datadir.Marker) error {
 	if c.join.Hash == "" || c.join.Hash == m.Authority || pki.IsCluster(datadir.PKI(c.DataDir), c.join.Hash) {
 		return nil
 	}
-	return fmt.Errorf("server: %s belongs to another cluster than the token: choose another --data-dir, or remove the old cluster with `skiff uninstall`", c.DataDir)
+	return fmt.Errorf("server: %s belongs to another cluster than the token: to move this box there with its volumes, run `%s --force`", c.DataDir, datadir.RejoinCommand(datadir.Server))
 }
 
 // mergeClusterSettings copies the cluster-wide settings to c where the user has not set them. A

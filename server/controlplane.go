@@ -287,7 +287,7 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		dashboard.HistoryPath: cp.usageHistory(rights),
 		clusterinfo.LeavePath: adminapi.Handler(cp.nodeKeys.Leave),
 
-		membership.Path:            &membership.Members{Store: cp.state.store, Self: cp.cfg.NodeName, Removed: cp.memberRemoved},
+		membership.Path:            cp.members(),
 		staticfiles.Path:           cp.cfg.staticFiles(),
 		volumeadmin.Path:           &volumeadmin.Server{Client: cp.admin, Nodes: volumeapi.Client{Nodes: cp.nodes}},
 		backup.Path:                cp.backup(),

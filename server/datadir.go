@@ -42,6 +42,9 @@ func (c *Config) openDataDir() (*datadir.Dir, error) {
 	return dir, nil
 }
 
+// repair says what to do about a server's lost state. A restore comes last, because it takes the whole cluster back.
+const repair = "put the right one back; if it is lost, run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`"
+
 // checkCluster rejects a data directory whose parts are lost or come from different clusters, for
 // example because several backups were mixed. Otherwise the server would generate the missing parts
 // and lock out all existing clients and nodes.
@@ -54,12 +57,12 @@ func (c *Config) checkCluster(m datadir.Marker) error {
 	case err != nil:
 		return fmt.Errorf("data-dir: %w", err)
 	case authority == "":
-		return fmt.Errorf("data-dir: %s lacks the cluster's CAs and keys, restore %s from a backup, or create a new cluster in another directory", c.DataDir, datadir.PKI(c.DataDir))
+		return fmt.Errorf("data-dir: %s lacks the cluster's CAs and keys, which belong in %s: %s", c.DataDir, datadir.PKI(c.DataDir), repair)
 	case !pki.IsCluster(datadir.PKI(c.DataDir), m.Authority):
 		return fmt.Errorf("data-dir: %s belongs to another cluster than the rest of %s, restore the one with CA %s", datadir.PKI(c.DataDir), c.DataDir, m.Authority)
 	}
 	if _, err := os.Stat(datadir.Store(c.DataDir)); errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("data-dir: %s lacks the cluster's state, restore %s from a backup, or create a new cluster in another directory", c.DataDir, datadir.Store(c.DataDir))
+		return fmt.Errorf("data-dir: %s lacks the cluster's state, which belongs in %s: %s", c.DataDir, datadir.Store(c.DataDir), repair)
 	}
 	return nil
 }
@@ -93,7 +96,7 @@ func rangeError(flag, whose string, had netip.Prefix, all []netip.Prefix) error 
 // mark records in the data directory which node and cluster it belongs to.
 func (c *Config) mark(dir *datadir.Dir, s *state) error {
 	if had := dir.Marker().Store; had != "" && had != s.store.Cluster() {
-		return fmt.Errorf("data-dir: %s belongs to another cluster than the rest of %s, restore it from a backup", datadir.Store(c.DataDir), c.DataDir)
+		return fmt.Errorf("data-dir: %s belongs to another cluster than the rest of %s: %s", datadir.Store(c.DataDir), c.DataDir, repair)
 	}
 	return dir.Update(func(m *datadir.Marker) {
 		m.Role = datadir.Server

@@ -19,8 +19,8 @@ func TestCheckCluster(t *testing.T) {
 		err    string
 	}{
 		"all as it was": {func(*testing.T, string) {}, ""},
-		"no identities": {func(t *testing.T, dir string) { remove(t, dir, "pki") }, "lacks the cluster's CAs and keys, restore "},
-		"no state":      {func(t *testing.T, dir string) { remove(t, dir, "store") }, "lacks the cluster's state, restore "},
+		"no identities": {func(t *testing.T, dir string) { remove(t, dir, "pki") }, "lacks the cluster's CAs and keys, which belong in "},
+		"no state":      {func(t *testing.T, dir string) { remove(t, dir, "store") }, "lacks the cluster's state, which belongs in "},
 		"other identities": {func(t *testing.T, dir string) {
 			remove(t, dir, "pki")
 			openPKI(t, dir)

@@ -51,7 +51,7 @@ func (c *Config) validateDatastore() []error {
 // checkDatastore rejects a data directory that was used with the other kind of store. The server
 // would otherwise create a new, empty cluster.
 func (c *Config) checkDatastore(m datadir.Marker) error {
-	const move = "to move the cluster, restore a backup to an empty data directory"
+	const move = "to move the cluster, make a backup, and run `skiff backup restore --no-start` with it"
 	switch had := etcd.Owns(datadir.Store(c.DataDir)); {
 	case had && !c.usesEtcd():
 		return fmt.Errorf("datastore-endpoint: must be set, because the cluster of %s is in etcd; %s", c.DataDir, move)

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/nodeutil"
+	"skiff/server/controllers/noderole"
 	"skiff/server/join"
 	"skiff/server/membership"
 )
@@ -17,11 +18,29 @@ import (
 func (cp *controlPlane) admission() membership.Admission {
 	return membership.Admission{
 		Store: cp.state.store, Keys: cp.state.keys, Identities: cp.state.pki.Shared, Common: cp.common, Servers: cp.servers,
-		NodeIsReady: func(name string) bool {
-			n, err := cp.informers.Nodes().Lister().Get(name)
-			return err == nil && nodeutil.IsReady(n)
-		},
+		NodeIsReady: cp.nodeIsReady, IsOtherBox: cp.isOtherBox, Self: cp.cfg.NodeName,
 	}
+}
+
+// members returns the handler that lists, removes and demotes servers.
+func (cp *controlPlane) members() *membership.Members {
+	return &membership.Members{
+		Store: cp.state.store, Self: cp.cfg.NodeName, Removed: cp.memberRemoved,
+		IsOtherBox: cp.isOtherBox, RecordKey: cp.nodeKeys.Record, Demoted: cp.memberDemoted,
+	}
+}
+
+func (cp *controlPlane) nodeIsReady(name string) bool {
+	n, err := cp.informers.Nodes().Lister().Get(name)
+	return err == nil && nodeutil.IsReady(n)
+}
+
+// isOtherBox reports whether a Ready node has the name, and another key is recorded for it.
+func (cp *controlPlane) isOtherBox(ctx context.Context, name string, key []byte) (bool, error) {
+	if !cp.nodeIsReady(name) {
+		return false, nil
+	}
+	return cp.nodeKeys.HasOther(ctx, name, key)
 }
 
 // common returns the settings that all servers of the cluster share.
@@ -39,8 +58,23 @@ func (cp *controlPlane) memberRemoved(ctx context.Context, name string) (r membe
 	if r.Node = err == nil; err != nil && !apierrors.IsNotFound(err) {
 		r.Left = append(r.Left, fmt.Sprintf("its node could not be deleted, run `skiff kubectl delete node %s`: %v", name, err))
 	}
+	r.Left = append(r.Left, cp.forgetServer(ctx, name)...)
+	return r
+}
+
+// memberDemoted deletes the records of a server that continues as an agent.
+func (cp *controlPlane) memberDemoted(ctx context.Context, name string) membership.Removal {
+	left := cp.forgetServer(ctx, name)
+	if err := noderole.Unlabel(ctx, cp.admin, name); err != nil {
+		left = append(left, fmt.Sprintf("its node still has the label %s: %v", noderole.Label, err))
+	}
+	return membership.Removal{Left: left}
+}
+
+// forgetServer deletes the records of a former server. It returns what is left to do for the user.
+func (cp *controlPlane) forgetServer(ctx context.Context, name string) (left []string) {
 	if err := join.DeleteServerJoinToken(ctx, cp.admin, name); err != nil {
-		r.Left = append(r.Left, fmt.Sprintf("its join token could not be deleted and is still valid, run `skiff token delete ID`: %v", err))
+		left = append(left, fmt.Sprintf("its join token could not be deleted and is still valid, run `skiff token delete ID`: %v", err))
 	}
 	if err := cp.caRotation.Forget(ctx, name); err != nil {
 		slog.Warn("cannot delete the certificate names of a removed server", "server", name, "err", err)
@@ -48,5 +82,5 @@ func (cp *controlPlane) memberRemoved(ctx context.Context, name string) (r membe
 	if err := cp.state.keys.Forget(ctx, name); err != nil {
 		slog.Warn("cannot delete the encryption settings of a removed server", "server", name, "err", err)
 	}
-	return r
+	return left
 }

@@ -101,12 +101,17 @@ func (m *NodeIdentity) authorityRotated(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	opts := x509.VerifyOptions{Roots: poolOf(m.authorities), Intermediates: poolOf(certs), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+	return succeeds(m.cfg.Token, certs, m.authorities), nil
+}
+
+// succeeds reports whether the token's CA is among a server's certs, and one of the known CAs has signed it.
+func succeeds(token pki.Token, certs, known []*x509.Certificate) bool {
+	opts := x509.VerifyOptions{Roots: poolOf(known), Intermediates: poolOf(certs), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 	return slices.ContainsFunc(certs, func(c *x509.Certificate) bool {
-		if m.cfg.Token.VerifyAuthority(c) != nil {
+		if token.VerifyAuthority(c) != nil {
 			return false
 		}
 		_, err := c.Verify(opts)
 		return err == nil
-	}), nil
+	})
 }

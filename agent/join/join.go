@@ -155,7 +155,7 @@ func (m *NodeIdentity) sameCluster() error {
 	if m.cfg.Token.Hash == "" || slices.Contains(known, m.cfg.Token.Hash) {
 		return nil
 	}
-	return fmt.Errorf("token: it is for another cluster than the one that this box has joined (%s): leave that cluster with `skiff uninstall` first, or choose another --data-dir", m.cfg.Dir)
+	return fmt.Errorf("token: it is for another cluster than the one that this box has joined (%s): to move this box there with its volumes, run `skiff rejoin agent --force` with the same --server and --token", m.cfg.Dir)
 }
 
 // hasClientCertificate reports whether the node has a client certificate that servers should

@@ -59,7 +59,7 @@ func (k nodeDir) authorities() ([]*x509.Certificate, error) {
 	}
 	certs, err := cert.ParseCertsPEM(b)
 	if err != nil {
-		return nil, fmt.Errorf("%s is damaged, remove it and join again: %w", k.file(authorityFile), err)
+		return nil, fmt.Errorf("%s is damaged, run `skiff rejoin agent` with --server and --token: %w", k.file(authorityFile), err)
 	}
 	return certs, nil
 }

@@ -124,7 +124,7 @@ func (o *nodeObject) setDeleted(uid types.UID) {
 		return
 	}
 	o.deleted, o.deletedUID = true, uid
-	o.log.Error("this node was deleted from the cluster and runs no new pods; restart skiff to join again, or run `skiff uninstall` to remove it from this machine",
+	o.log.Error("this node was deleted from the cluster and runs no new pods; restart skiff to join again, with its volumes",
 		"node", o.name)
 }
 

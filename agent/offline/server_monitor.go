@@ -44,7 +44,7 @@ func answered(err error) bool {
 // example because the cluster was recreated.
 func explain(err error) error {
 	if unknown := (x509.UnknownAuthorityError{}); errors.As(err, &unknown) {
-		return fmt.Errorf("the server belongs to another cluster than this node; if the cluster was recreated, run `skiff uninstall` here and join again: %w", err)
+		return fmt.Errorf("the server belongs to another cluster than this node; if the cluster was recreated or restored, run `skiff rejoin agent` here with --server and --token, which keeps the volumes: %w", err)
 	}
 	return err
 }

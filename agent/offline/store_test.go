@@ -269,7 +269,7 @@ func TestServerOfAnotherCluster(t *testing.T) {
 		b.start(s)
 		s.fail(&url.Error{Op: "Get", Err: &tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}})
 		time.Sleep(2 * time.Minute)
-		if len(b.log.with("run `skiff uninstall` here and join again")) == 0 {
+		if len(b.log.with("run `skiff rejoin agent` here")) == 0 {
 			t.Error("the log does not say what to do")
 		}
 		b.expectPods("ns/a")

@@ -38,6 +38,9 @@ func runAgent(c *cli.Context) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
+	if err := resumeReplacement(c, datadir.Agent); err != nil {
+		return err
+	}
 	cfg, err := agentConfig(c, true)
 	if err != nil {
 		return publishRefusal(cfg.DataDir, datadir.Agent, err)

@@ -93,6 +93,7 @@ func newApp(stdout, stderr io.Writer) *cli.App {
 			serverCommand(),
 			agentCommand(),
 			installCommand(),
+			rejoinCommand(),
 			upgradeCommand(),
 			statusCommand(),
 			kubectlCommand(),

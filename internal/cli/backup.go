@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -19,7 +19,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"skiff/internal/atomicfile"
-	"skiff/internal/hostnet"
 	"skiff/internal/mounts"
 	"skiff/internal/pki"
 	"skiff/server/backup"
@@ -41,10 +40,12 @@ func backupCommand() *cli.Command {
 			Flags: opening, Action: verifyBackup,
 		},
 		{
-			Name: "restore", Usage: "restore a backup to this box", UsageText: "skiff backup restore FILE|s3://BUCKET/FILE",
-			Description: `The data directory must not contain a cluster. Start skiff server afterwards: the cluster has the same
-tokens, certificates and objects as before. Other servers have to join again.`,
-			Flags: opening, Action: restoreBackup,
+			Name: "restore", Usage: "restore a backup to this box", UsageText: "skiff backup restore FILE|s3://BUCKET/FILE|DATA-DIR/replaced/TIME",
+			Description: `The cluster gets the objects, tokens and certificates of the backup, with this box as its only server.
+Volumes, images and your files stay as they are. The backup is verified first. Then the server or agent on
+this box is stopped, and its state is moved to DATA-DIR/replaced/TIME; restore that to go back. An installed
+service is started again. Other servers come back with ` + "`skiff rejoin server`.",
+			Flags: append(slices.Clone(opening), noStartFlag()), Action: restoreBackup,
 		},
 		{
 			Name: "passphrase", Usage: "print the passphrase of the cluster's backups; store it elsewhere", UsageText: "skiff backup passphrase",
@@ -253,72 +254,6 @@ func verifyBackup(c *cli.Context) error {
 	fmt.Fprintf(c.App.Writer, "Made by server %s at %s, with skiff %s (Kubernetes %s).\n%d objects of %s at revision %d, %d files.\n",
 		h.Node, h.Time.Format(time.RFC3339), h.Skiff, h.Kubernetes, state.Keys, bytesText(state.Bytes), state.Revision, len(a.Files))
 	return nil
-}
-
-func restoreBackup(c *cli.Context) error {
-	if err := requireRoot("skiff backup restore"); err != nil {
-		return err
-	}
-	if err := loadConfigFile(c, c.String(flagConfig), false); err != nil { // the backup may contain the file
-		return err
-	}
-	dir, err := absoluteDataDir(c)
-	if err != nil {
-		return err
-	}
-	a, end, err := openBackup(c, dir)
-	if err != nil {
-		return fmt.Errorf("backup restore: %w", err)
-	}
-	config, err := filepath.Abs(c.String(flagConfig))
-	if err != nil {
-		return err
-	}
-	restored := restoredConfig{}
-	if text, ok := a.Files[backup.ConfigName]; ok {
-		restored = adaptConfig(text, dir)
-		a.Files[backup.ConfigName] = restored.text
-	}
-	written, err := backup.Restore(dir, config, a)
-	if err = errors.Join(err, end()); err != nil {
-		return fmt.Errorf("backup restore: %w", err)
-	}
-	out := c.App.Writer
-	fmt.Fprintf(out, "Restored the cluster to %s, as of %s on server %s. This box is now the node %s.\n", dir, a.Header.Time.Format(time.RFC3339), a.Header.Node, a.Header.Node)
-	if _, had := a.Files[backup.ConfigName]; had && !written {
-		fmt.Fprintf(out, "%s exists and was not changed.\n", config)
-		restored = restoredConfig{}
-	}
-	if len(restored.omitted) > 0 {
-		fmt.Fprintf(out, "%s was restored without:\n  %s\n", config, strings.Join(restored.omitted, "\n  "))
-	}
-	fmt.Fprintln(out, "Next:")
-	for i, step := range restoreSteps(config, restored, a.Header.Address) {
-		fmt.Fprintf(out, "  %d. %s\n", i+1, step)
-	}
-	return nil
-}
-
-// restoreSteps returns what is left to do after a restore. was is the address of the server that made
-// the backup, host:port, "" if it is unknown.
-func restoreSteps(config string, restored restoredConfig, was string) (steps []string) {
-	if restored.invalid != nil {
-		steps = append(steps, fmt.Sprintf("Correct %s: %v", config, restored.invalid))
-	}
-	if len(restored.missing) > 0 {
-		steps = append(steps, fmt.Sprintf("Create what %s refers to, or change it: %s", config, strings.Join(restored.missing, ", ")))
-	}
-	steps = append(steps,
-		"Start the server: skiff install (with --datastore-endpoint to keep the state in etcd)",
-		"Import the images that no registry has, because backups contain none: skiff images import FILE")
-	if at, err := netip.ParseAddrPort(was); err == nil && hostnet.CheckOwn("", at.Addr()) != nil {
-		if now, err := (hostnet.Selector{}).Find(); err == nil {
-			steps = append(steps, fmt.Sprintf("Tell the agents that know the server as %s its new address, there: skiff install --server https://%s", at, netip.AddrPortFrom(now[0], at.Port())))
-		}
-	}
-	return append(steps,
-		"Remove nodes that no longer exist: skiff kubectl delete node NAME",
-		"Other servers have to join again: run `skiff uninstall` on them first")
 }
 
 // bytesText formats a size for people.

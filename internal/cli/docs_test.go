@@ -34,9 +34,9 @@ func TestReference(t *testing.T) {
 			commands["skiff "+c.Name+" "+sub.Name] = sub
 		}
 	}
-	// The page says that check and install have the flags of the server and the agent, besides their
+	// The page says that check, install and rejoin have the flags of the server and the agent, besides their
 	// own, and that kubectl has its own.
-	own := map[string][]cli.Flag{"skiff check": benchmarkFlags(), "skiff install": installFlags()}
+	own := map[string][]cli.Flag{"skiff check": benchmarkFlags(), "skiff install": installFlags(), "skiff rejoin": rejoinFlags()}
 	for name, flags := range own {
 		names := slices.DeleteFunc(flagNames(commands[name].Flags), func(n string) bool {
 			return n == flagConfig || slices.Contains(flagNames(flags), n)

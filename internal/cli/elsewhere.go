@@ -22,6 +22,8 @@ var ofKubectl = []string{
 var elsewhere = map[string]string{
 	"init":    "`skiff server` starts a cluster",
 	"join":    "`skiff agent --server https://HOST:6443 --token TOKEN` joins a cluster; `skiff token create` on a server prints the token",
+	"promote": "`skiff rejoin server --server https://HOST:6443 --token TOKEN` makes this agent a server",
+	"demote":  "`skiff rejoin agent --server https://HOST:6443 --token TOKEN` makes this server an agent",
 	"start":   "START",
 	"up":      "START",
 	"run":     "START; `skiff kubectl run NAME --image IMAGE` runs a container",

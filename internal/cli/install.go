@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -27,7 +28,7 @@ service with the init system (systemd, OpenRC, procd or runit), starts it, and w
 If anything fails, the box is as it was.
 
 Run it again with a newer version to upgrade, or with other flags to change them. ` + "`skiff uninstall`" + `
-removes it again, and keeps volumes and backups.`,
+removes skiff, and keeps volumes and backups. ` + "`skiff rejoin`" + ` makes an agent a server, and back.`,
 		Flags:  append(append(serverFlags(), agentOwnFlags()...), installFlags()...),
 		Action: runInstall,
 	}
@@ -109,7 +110,7 @@ func installRole(c *cli.Context, before *install.Record) (datadir.Role, error) {
 	case c.IsSet("server"):
 		return datadir.Agent, nil
 	case before != nil:
-		return before.Role, nil
+		return cmp.Or(roleOf(before.DataDir), before.Role), nil
 	}
 	// The configuration file may have been written before.
 	if values, err := readConfig(c.String(flagConfig)); err == nil && values["server"] != nil {

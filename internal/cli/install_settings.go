@@ -15,14 +15,8 @@ import (
 // serviceSettings returns the settings to write to the service's configuration file: those that the
 // command line, the environment, and the file of --config set. The service only reads its own file.
 func serviceSettings(c *cli.Context, role datadir.Role) ([]install.Setting, error) {
-	own := serverFlags()
-	if role == datadir.Agent {
-		own = agentFlags()
-	}
-	for _, name := range append(configKeys(), flagConfig) {
-		if c.IsSet(name) && !slices.Contains(flagNames(own), name) {
-			return nil, usagef("install: skiff %s has no flag --%s", role, name)
-		}
+	if err := checkFlagsOf(c, role, c.IsSet); err != nil {
+		return nil, err
 	}
 	if c.Bool("recover") {
 		return nil, usagef("recover: this is for a single start, not for a service; run `skiff server --recover` once")
@@ -40,6 +34,20 @@ func serviceSettings(c *cli.Context, role datadir.Role) ([]install.Setting, erro
 	}
 	// The other settings in the service's file count as well when the flags are validated.
 	return settings, loadConfigFile(c, install.ConfigFile, false)
+}
+
+// checkFlagsOf returns an error if a flag of the other role is set. The configuration file must not be loaded yet.
+func checkFlagsOf(c *cli.Context, role datadir.Role, isSet func(flag string) bool) error {
+	own := serverFlags()
+	if role == datadir.Agent {
+		own = agentFlags()
+	}
+	for _, name := range append(configKeys(), flagConfig) {
+		if isSet(name) && !slices.Contains(flagNames(own), name) {
+			return usagef("%s: skiff %s has no flag --%s", c.Command.Name, role, name)
+		}
+	}
+	return nil
 }
 
 func appendSetting(settings []install.Setting, c *cli.Context, f cli.Flag) []install.Setting {

@@ -112,7 +112,7 @@ func removeServer(c *cli.Context) error {
 	if removal.Node {
 		also = ", and its node was deleted"
 	}
-	fmt.Fprintf(c.App.Writer, "%s is no longer a server of the cluster%s. If the box still exists, run `skiff uninstall` on it.\n", name, also)
+	fmt.Fprintf(c.App.Writer, "%s is no longer a server of the cluster%s. If the box still exists, its volumes are still there: `skiff rejoin` on it brings it back as a server or an agent.\n", name, also)
 	for _, left := range removal.Left {
 		fmt.Fprintln(c.App.Writer, left)
 	}

@@ -108,6 +108,13 @@ mtu: 1400`,
 	}
 }
 
+// restoreSteps returns the steps after a restore on a new box of a backup that was made at an address.
+func restoreSteps(file string, config restoredConfig, address string) []string {
+	r := restore{replacing: &replacing{}, configFile: file, config: config}
+	r.contents.Header.Address = address
+	return r.steps()
+}
+
 func TestRestoreSteps(t *testing.T) {
 	contains := func(steps []string, part string) bool {
 		return slices.ContainsFunc(steps, func(s string) bool { return strings.Contains(s, part) })

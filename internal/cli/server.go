@@ -44,6 +44,9 @@ func runServer(c *cli.Context) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
+	if err := resumeReplacement(c, datadir.Server); err != nil {
+		return err
+	}
 	cfg, err := serverConfig(c)
 	if err != nil {
 		return publishRefusal(cfg.DataDir, datadir.Server, err)

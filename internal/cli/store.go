@@ -104,7 +104,7 @@ func checkStore(c *cli.Context) error {
 		fmt.Fprintf(c.App.Writer, "ok   %s: %s\n", p.Name, p.Summary)
 	}
 	if len(errs) > 0 {
-		errs = append(errs, fmt.Errorf("store check: if only %s is damaged, remove it: it is rebuilt from the rest; otherwise restore a backup, or let this server rejoin the cluster with an empty data directory", filepath.Join(dir, "state")))
+		errs = append(errs, fmt.Errorf("store check: if only %s is damaged, rename it: it is rebuilt from the rest; otherwise run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`", filepath.Join(dir, "state")))
 	}
 	return errors.Join(errs...)
 }

@@ -177,9 +177,9 @@ func TestRole(t *testing.T) {
 		"a server's, for a server":    {`{"format":1,"role":"server"}`, datadir.Server, ""},
 		"an agent's, for an agent":    {`{"format":1,"role":"agent"}`, datadir.Agent, ""},
 		"not served from yet":         {`{"format":1}`, datadir.Agent, ""},
-		"a server's, for an agent":    {`{"format":1,"role":"server"}`, datadir.Agent, " belongs to a skiff server, not to a skiff agent: choose another directory, or remove its contents with `skiff uninstall`"},
-		"an agent's, for a server":    {`{"format":1,"role":"agent"}`, datadir.Server, " belongs to a skiff agent, not to a skiff server: choose another directory, or remove its contents with `skiff uninstall`"},
-		"an older server's, likewise": {`{"format":1,"store":"a"}`, datadir.Agent, " belongs to a skiff server, not to a skiff agent: choose another directory, or remove its contents with `skiff uninstall`"},
+		"a server's, for an agent":    {`{"format":1,"role":"server"}`, datadir.Agent, " belongs to a skiff server, not to a skiff agent: run it as that, or change its role with `skiff rejoin agent --server https://HOST:6443 --token TOKEN`, which keeps volumes and pods"},
+		"an agent's, for a server":    {`{"format":1,"role":"agent"}`, datadir.Server, " belongs to a skiff agent, not to a skiff server: run it as that, or change its role with `skiff rejoin server --server https://HOST:6443 --token TOKEN`, which keeps volumes and pods"},
+		"an older server's, likewise": {`{"format":1,"store":"a"}`, datadir.Agent, " belongs to a skiff server, not to a skiff agent: run it as that, or change its role with `skiff rejoin agent --server https://HOST:6443 --token TOKEN`, which keeps volumes and pods"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -46,6 +46,9 @@ func Open(path string, as Role) (*Dir, error) {
 }
 
 func (d *Dir) open(made []string) error {
+	if err := settle(d.path); err != nil {
+		return err
+	}
 	m, err := ReadMarker(d.path)
 	if err != nil {
 		return err

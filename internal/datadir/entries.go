@@ -15,7 +15,7 @@ import (
 // marker (see checkUnused), which is the proof that Skiff has made it.
 var state = slices.Concat(
 	[]string{
-		EndedTokensFile, EncryptionKeyFile, ClusterFile, "seen.json", "recovered", ".skiff-replacing", "upgrade.json", "stuck.txt",
+		EndedTokensFile, EncryptionKeyFile, ClusterFile, "seen.json", "recovered", ReplacingDir, "upgrade.json", "stuck.txt",
 		"assignments.json", "claims.json", "devices.json", "image-pulls.json", "imported-images.json",
 		"cni/net.d/10-skiff.conflist",
 		"logs/pods/*_*_" + uuid, "logs/pods/*_*_" + hex(32), logLinks,
@@ -42,7 +42,7 @@ var early = append(
 
 // saved is what Skiff makes to get a cluster back. It outlives the marker, so these names prove by themselves whose they
 // are. Only `skiff uninstall --delete-data` deletes it. Volumes are not here: the kubelet's localvolume package knows them.
-var saved = []string{BackupsDir + "/*_????????_*[0-9]_" + stamp + ".skiff", PassphrasesDir + "/" + hex(12), "replaced/" + stamp + "*"}
+var saved = []string{BackupsDir + "/*_????????_*[0-9]_" + stamp + ".skiff", PassphrasesDir + "/" + hex(12), ReplacedDir + "/" + stamp + "*"}
 
 // forUsers are the folders that Skiff makes, but does not fill with anything in the other tables.
 var forUsers = []string{"images", ManifestsDir, StaticDir + "/charts", StaticPodsDir, VolumesDir}

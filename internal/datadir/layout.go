@@ -33,6 +33,24 @@ const (
 	VolumesFile = "volumes.json"
 )
 
+const (
+	// AgentDir contains the files with which a node reaches its cluster and its pods' addresses.
+	AgentDir = "agent"
+	// ReplacedDir contains a directory for each state that a Replacement has replaced. Skiff does not
+	// delete them. ReplacingDir only exists during a Replacement.
+	ReplacedDir  = "replaced"
+	ReplacingDir = ".skiff-replacing"
+	// ReplacedName is the layout of the time that names a directory in ReplacedDir.
+	ReplacedName = "20060102T150405Z"
+)
+
+// ClusterState is what a server or an agent knows of its cluster, and a Replacement replaces. The
+// node's key is not part of it: that identifies the box, whatever its role.
+var ClusterState = []string{
+	StoreDir, PKIDir, EncryptionKeyFile, ClusterFile, TokenFile, EndedTokensFile,
+	"agent/authority.crt", "agent/former-authorities", "agent/client.crt", "agent/serving.crt", "agent/cluster.json", "agent/server", "agent/offline.db",
+}
+
 // PKI returns the directory of the CAs and certificates in the data directory dir.
 func PKI(dir string) string { return filepath.Join(dir, PKIDir) }
 

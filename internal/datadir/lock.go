@@ -18,6 +18,7 @@ const (
 	Agent     Role = "agent"
 	Uninstall Role = "uninstall"
 	Killall   Role = "killall"
+	Replace   Role = "restore"
 )
 
 func lockFile(dir string) string { return filepath.Join(dir, "lock") }

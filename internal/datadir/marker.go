@@ -91,7 +91,9 @@ func (e *NewerError) Error() string {
 		e.Dir, e.Marker.Skiff, e.Marker.Kubernetes, e.Marker.Format, version.Skiff, version.Kubernetes, format)
 }
 
-func markerFile(dir string) string { return filepath.Join(dir, "version") }
+const markerName = "version"
+
+func markerFile(dir string) string { return filepath.Join(dir, markerName) }
 
 // ReadMarker returns the marker of a data directory, nil if it has none.
 func ReadMarker(dir string) (*Marker, error) {
@@ -170,7 +172,17 @@ type RoleError struct {
 }
 
 func (e *RoleError) Error() string {
-	return fmt.Sprintf("%s belongs to a skiff %s, not to a skiff %s: choose another directory, or remove its contents with `skiff uninstall`", e.Dir, e.Is, e.As)
+	return fmt.Sprintf("%s belongs to a skiff %s, not to a skiff %s: %s", e.Dir, e.Is, e.As, e.Advice())
+}
+
+// Advice says what to do about the error.
+func (e *RoleError) Advice() string {
+	return fmt.Sprintf("run it as that, or change its role with `%s`, which keeps volumes and pods", RejoinCommand(e.As))
+}
+
+// RejoinCommand returns the command that makes a box join a cluster again in a role, for messages.
+func RejoinCommand(as Role) string {
+	return "skiff rejoin " + string(as) + " --server https://HOST:6443 --token TOKEN"
 }
 
 // ServedBy returns the role that the directory belongs to, "" if no server or agent has used it

@@ -164,3 +164,6 @@ func formerText(had []string, hash string) []byte {
 	}
 	return []byte(strings.Join(had, "\n") + "\n")
 }
+
+// ServerCAFile returns the file in dir with the certificates of the server CA.
+func ServerCAFile(dir string) string { return filepath.Join(dir, serverCA+".crt") }

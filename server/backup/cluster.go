@@ -139,13 +139,9 @@ func (s *Server) checkKey(was []byte) error {
 // files returns the CAs and keys, the settings that all servers share, and the files that users
 // have written.
 func (s *Server) files() (map[string][]byte, error) {
-	identities, err := s.PKI.Shared()
+	all, err := identityFiles(s.PKI)
 	if err != nil {
 		return nil, err
-	}
-	all := map[string][]byte{}
-	for name, data := range identities {
-		all[identitiesPrefix+name] = data
 	}
 	common, err := json.MarshalIndent(s.Common(), "", "  ")
 	if err != nil {

@@ -40,6 +40,11 @@ type ServerJoinRequest struct {
 	Witness    bool `json:"witness,omitempty"`
 	// KeyProtection is the configured protection of the key-encryption key, "" if it is not set.
 	KeyProtection string `json:"keyProtection,omitempty"`
+	// Rejoin is set by a machine that has had the name in this cluster, and whose node may still be Ready.
+	// NodeKey is its node's public key in DER form, if it has one. They guard against mistakes, and prove
+	// nothing: only the token gives any rights.
+	Rejoin  bool   `json:"rejoin,omitempty"`
+	NodeKey []byte `json:"nodeKey,omitempty"`
 }
 
 // ServerJoinResponse contains what a new server needs, including the cluster's private keys.
@@ -123,12 +128,16 @@ func (s ServerJoinConfig) join(ctx context.Context, a ServerJoinRequest) (Server
 	if err != nil {
 		return ServerJoinResponse{}, err
 	}
-	if a.Preview {
+	if a.Preview && !a.Rejoin {
 		return s.Common(), nil
 	}
+	// A machine that rejoins has to know that it is welcome before it stops what it runs.
 	m, err := s.Admit(ctx, a)
 	if err != nil {
 		return ServerJoinResponse{}, err
+	}
+	if a.Preview {
+		return s.Common(), nil
 	}
 	if err := shown.use(ctx, a); err != nil {
 		return ServerJoinResponse{}, err

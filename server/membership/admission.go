@@ -17,6 +17,11 @@ type Admission struct {
 	Keys  *encryption.Keys
 	// NodeIsReady reports whether there is a Ready node of that name.
 	NodeIsReady func(name string) bool
+	// IsOtherBox reports whether a Ready node of that name belongs to another machine than the one with a
+	// public key in DER form.
+	IsOtherBox func(ctx context.Context, name string, key []byte) (bool, error)
+	// Self is the name of this server.
+	Self string
 	// Identities returns the files of pki.PKI.Shared, Common the settings that all servers share,
 	// and Servers the addresses of the servers.
 	Identities func() (map[string][]byte, error)
@@ -29,7 +34,7 @@ func (a Admission) Admit(ctx context.Context, r join.ServerJoinRequest) (join.Se
 	if err := checkRelease(r.Kubernetes); err != nil {
 		return join.ServerJoinResponse{}, err
 	}
-	if err := a.checkName(ctx, r.Name); err != nil {
+	if err := a.checkName(ctx, r); err != nil {
 		return join.ServerJoinResponse{}, err
 	}
 	key, err := a.keyFor(ctx, r)
@@ -61,19 +66,58 @@ func checkRelease(other string) error {
 
 // checkName rejects the name of a reachable server or a Ready node. A reinstalled machine can get
 // its name back, because the old server or node is down.
-func (a Admission) checkName(ctx context.Context, name string) error {
+func (a Admission) checkName(ctx context.Context, r join.ServerJoinRequest) error {
 	taken := func(by string) error {
-		return join.JoinRefused("the name %s is taken by %s: choose another --node-name", name, by)
+		return join.JoinRefused("the name %s is taken by %s: choose another --node-name", r.Name, by)
 	}
-	for _, s := range a.Store.Servers(ctx) {
-		if s.ID == name && s.Reachable {
+	servers := a.Store.Servers(ctx)
+	for _, s := range servers {
+		switch {
+		case s.ID != r.Name:
+		case r.Rejoin && r.Preview: // it is stopped afterwards
+			return a.checkRejoin(r.Name, servers)
+		case s.Reachable:
 			return taken("the server at " + s.Address)
+		case r.Rejoin:
+			return nil
 		}
 	}
-	if a.NodeIsReady(name) {
-		return taken("a node that is Ready")
+	if !r.Rejoin {
+		if a.NodeIsReady(r.Name) {
+			return join.JoinRefused("the name %s is taken by a node that is Ready: choose another --node-name or, if this is that node, run `skiff rejoin server` instead", r.Name)
+		}
+		return nil
+	}
+	other, err := a.IsOtherBox(ctx, r.Name, r.NodeKey)
+	if other {
+		return taken("another box")
+	}
+	return err
+}
+
+// checkRejoin returns an error if the cluster cannot take a server back once that has stopped.
+func (a Admission) checkRejoin(name string, servers []Member) error {
+	if name == a.Self {
+		return join.JoinRefused("--server names %s itself: name another server of the cluster", name)
+	}
+	if !hasMajorityWithout(servers, name) {
+		return join.JoinRefused("without %s, the servers that answer are not a majority: start the others, or add one first", name)
 	}
 	return nil
+}
+
+// hasMajorityWithout reports whether the cluster takes writes while the server name is stopped.
+func hasMajorityWithout(servers []Member, name string) bool {
+	voters, answering := 0, 0
+	for _, s := range servers {
+		if s.Voter {
+			voters++
+			if s.Reachable && s.ID != name {
+				answering++
+			}
+		}
+	}
+	return voters == 0 || answering > voters/2 // with etcd, no server votes
 }
 
 // keyFor returns the recovery key of the key-encryption key for a new server, "" for a witness.

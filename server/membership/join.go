@@ -35,7 +35,7 @@ func Load(dataDir string) (join.ServerJoinResponse, error) {
 		err = json.Unmarshal(b, &m)
 	}
 	if err != nil {
-		return m, fmt.Errorf("data-dir: %s is damaged, restore it from a backup: %w", path, err)
+		return m, fmt.Errorf("data-dir: %s is damaged, run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`: %w", path, err)
 	}
 	return m, nil
 }
@@ -53,6 +53,16 @@ type JoinConfig struct {
 	Encryption *encryption.Options
 	// Accept returns an error if this server's configuration conflicts with the shared settings.
 	Accept func(join.ServerJoinResponse) error
+	// Rejoin is nil unless the machine has been a server or an agent of the cluster.
+	Rejoin *Rejoin
+}
+
+// Rejoin describes a machine that joins again.
+type Rejoin struct {
+	// NodeKey is the public key of its node in DER form, nil if it has none.
+	NodeKey []byte
+	// Stop stops its server or agent. It is called once the cluster has agreed.
+	Stop func() error
 }
 
 // Join makes this machine a server of the cluster. It returns the description of the cluster.
@@ -61,6 +71,9 @@ func Join(ctx context.Context, cfg JoinConfig) (join.ServerJoinResponse, error) 
 	m, err := cfg.request(ctx, true)
 	if err == nil {
 		err = cfg.Accept(m)
+	}
+	if err == nil && cfg.Rejoin != nil {
+		err = cfg.Rejoin.Stop()
 	}
 	if err == nil {
 		m, err = cfg.request(ctx, false)
@@ -88,10 +101,14 @@ func Join(ctx context.Context, cfg JoinConfig) (join.ServerJoinResponse, error) 
 // request sends a join request, or only requests a preview.
 func (j *JoinConfig) request(ctx context.Context, preview bool) (join.ServerJoinResponse, error) {
 	var m join.ServerJoinResponse
-	body, err := json.Marshal(join.ServerJoinRequest{
+	r := join.ServerJoinRequest{
 		Token: j.Token.ID + "." + j.Token.Secret, Attempt: rand.Text(), Preview: preview, Name: j.Name, Kubernetes: version.Kubernetes,
 		Encryption: true, Witness: j.Witness, KeyProtection: j.Encryption.KeyProtection,
-	})
+	}
+	if j.Rejoin != nil {
+		r.Rejoin, r.NodeKey = true, j.Rejoin.NodeKey
+	}
+	body, err := json.Marshal(r)
 	if err != nil {
 		return m, err
 	}

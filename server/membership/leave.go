@@ -45,6 +45,8 @@ type Leaver struct {
 	// self is this server as the cluster knows it; others are the other servers. Place sets both.
 	self   Member
 	others []Member
+	// demotion is the body of the request to leave if the node is to stay, else nil.
+	demotion []byte
 }
 
 // Place is a server's place in its cluster.
@@ -257,7 +259,11 @@ func (l *Leaver) removeThrough(ctx context.Context, address string) (r Removal, 
 	if err != nil {
 		return r, err
 	}
-	result := client.Discovery().RESTClient().Delete().AbsPath(Path, l.marker.Node).Do(ctx)
+	request := client.Discovery().RESTClient().Delete()
+	if l.demotion != nil {
+		request = client.Discovery().RESTClient().Post().Body(l.demotion)
+	}
+	result := request.AbsPath(Path, l.marker.Node).Do(ctx)
 	if err := result.Error(); err != nil {
 		return r, err
 	}

@@ -17,7 +17,8 @@ import (
 )
 
 // Path is the path at which administrators list the cluster's servers (GET, a list of Member) and
-// remove one together with its node (DELETE, with its name appended; the response is a Removal).
+// remove one together with its node (DELETE, with its name appended; the response is a Removal). A
+// POST with a Demotion removes the server, and keeps its node.
 const Path = "/skiff/v1/members/"
 
 // Member is a server of the cluster.
@@ -45,6 +46,11 @@ type Members struct {
 	Self string
 	// Removed is called after a server was removed, to delete its Node and its other records.
 	Removed func(ctx context.Context, name string) Removal
+	// IsOtherBox is that of Admission. RecordKey makes a node's name belong to a public key in DER form.
+	IsOtherBox func(ctx context.Context, name string, key []byte) (bool, error)
+	RecordKey  func(ctx context.Context, name string, key []byte) error
+	// Demoted is like Removed, but keeps the Node.
+	Demoted func(ctx context.Context, name string) Removal
 }
 
 // ServeHTTP implements http.Handler.
@@ -59,6 +65,8 @@ func (m *Members) answer(r *http.Request) (any, error) {
 		return m.Store.Servers(r.Context()), nil
 	case r.Method == http.MethodDelete && name != "":
 		return m.remove(r.Context(), name)
+	case r.Method == http.MethodPost && name != "":
+		return m.demote(r, name)
 	}
 	return nil, adminapi.ErrMethod(r)
 }
@@ -70,18 +78,23 @@ func (m *Members) remove(ctx context.Context, name string) (any, error) {
 	if !slices.ContainsFunc(servers, func(s Member) bool { return s.ID == name }) {
 		return nil, apierrors.NewNotFound(schema.GroupResource{Resource: "servers"}, name)
 	}
-	if name == m.Self && len(servers) > 1 {
-		// Afterwards, this server could not delete its records.
-		return nil, refused("server " + name + " cannot remove itself: run `skiff uninstall` on it, or this command on another server")
-	}
-	err := m.Store.Remove(ctx, name)
-	if errors.Is(err, rpc.ErrRefused) {
-		return nil, refused(err.Error())
-	}
-	if err != nil {
+	if err := m.removeServer(ctx, name, len(servers)); err != nil {
 		return nil, err
 	}
 	return m.Removed(ctx, name), nil
+}
+
+// removeServer removes one of count servers from the store.
+func (m *Members) removeServer(ctx context.Context, name string, count int) error {
+	if name == m.Self && count > 1 {
+		// Afterwards, this server could not delete its records.
+		return refused("server " + name + " cannot remove itself: run this command on another server")
+	}
+	err := m.Store.Remove(ctx, name)
+	if errors.Is(err, rpc.ErrRefused) {
+		return refused(err.Error())
+	}
+	return err
 }
 
 // refused returns the error for a removal that a retry does not make possible.

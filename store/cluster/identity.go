@@ -42,7 +42,7 @@ func readIdentity(path string) (*identity, error) {
 	}
 	var id identity
 	if err := json.Unmarshal(b, &id); err != nil {
-		return nil, fmt.Errorf("%s is damaged (%w): restore it from a backup", path, err)
+		return nil, fmt.Errorf("%s is damaged (%w): run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`", path, err)
 	}
 	if id.Format > identityFormat {
 		return nil, fmt.Errorf("%s has format version %d, this skiff supports up to %d: use the newer version that wrote it", path, id.Format, identityFormat)

@@ -42,7 +42,10 @@ func (s *Store) announceAddress(ctx context.Context) {
 func (s *Store) join(ctx context.Context) {
 	for _, seed := range s.cfg.Seeds {
 		st, err := s.queryStatus(ctx, raft.ServerAddress(seed))
-		if err == nil && st.Leader != "" {
+		if err == nil && st.Leader == "" {
+			continue // it may be this server, at the address that it had before
+		}
+		if err == nil {
 			err = s.register(ctx, st)
 		}
 		if err == nil {

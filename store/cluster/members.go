@@ -234,7 +234,7 @@ func (s *Store) handleAdd(ctx context.Context, body []byte) error {
 		}
 	} else if !m.Empty {
 		// It was removed, and has not noticed yet. With its vote, the others would soon wait for it.
-		return rpc.Refusedf("server %s no longer belongs to the cluster: remove its data directory before it joins again", m.ID)
+		return rpc.Refusedf("server %s no longer belongs to the cluster: run `skiff rejoin server` on it", m.ID)
 	}
 	// A voter keeps its vote.
 	add := func() raft.Future {
@@ -269,6 +269,7 @@ func (s *Store) handleRemove(ctx context.Context, body []byte) error {
 	if err := s.removeServer(ctx, raft.ServerID(m.ID)); err != nil {
 		return proposeError(err)
 	}
+	s.health.wake() // nodes are told the servers that are left
 	return nil
 }
 
@@ -280,7 +281,7 @@ func (s *Store) removeServer(ctx context.Context, id raft.ServerID) error {
 func (s *Store) checkRemoval(id raft.ServerID) error {
 	witnesses := s.witnesses()
 	if !slices.ContainsFunc(s.servers(), func(r raft.Server) bool { return r.ID != id && !witnesses[r.ID] }) {
-		return rpc.Refusedf("without server %s, the cluster would have no server that serves the API: add one first, or run `skiff uninstall` on %s to remove the cluster", id, id)
+		return rpc.Refusedf("without server %s, the cluster would have no server that serves the API: add one first", id)
 	}
 	answering, silent := s.votersWithout(id)
 	left := answering + len(silent)

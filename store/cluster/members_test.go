@@ -128,7 +128,7 @@ func TestRemovedStaysRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		// What it sends if it learns of its removal while it looks for the leader.
-		if err := c.open["b"].Add(t.Context(), "a", "a", false); !errors.Is(err, rpc.ErrRefused) || err.Error() != "server a no longer belongs to the cluster: remove its data directory before it joins again" {
+		if err := c.open["b"].Add(t.Context(), "a", "a", false); !errors.Is(err, rpc.ErrRefused) || err.Error() != "server a no longer belongs to the cluster: run `skiff rejoin server` on it" {
 			t.Errorf("a removed server was added with its old data: %v", err)
 		}
 		time.Sleep(time.Minute)

@@ -175,7 +175,7 @@ func TestRefusals(t *testing.T) {
 			if err := os.RemoveAll(filepath.Join(dir, "raft")); err != nil {
 				t.Fatal(err)
 			}
-		}, "is missing: restore it from a backup"},
+		}, "is missing: run `skiff rejoin server`"},
 		{"no identity", func(t *testing.T, dir string) {
 			if err := os.Remove(filepath.Join(dir, "identity.json")); err != nil {
 				t.Fatal(err)

@@ -105,3 +105,22 @@ func (s *Store) writeSeedSnapshot(snaps raft.SnapshotStore) error {
 	}
 	return sink.Close()
 }
+
+// WriteStateIn writes the state of the store in dir, which is not running, like Store.Backup.
+func WriteStateIn(w io.Writer, dir string) (err error) {
+	if seed, err := os.Open(SeedFile(dir)); err == nil { // it has not started since
+		_, err := io.Copy(w, seed)
+		return errors.Join(err, seed.Close())
+	}
+	files, err := OpenFiles(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, files.Close()) }()
+	state, err := files.State(false)
+	if err != nil {
+		return err
+	}
+	_, err = fsm.WriteState(w, state.State, files.Cluster)
+	return errors.Join(err, state.Close())
+}

@@ -183,9 +183,9 @@ func (s *Store) openIdentity(newest raft.SnapshotMeta) error {
 	last = max(last, newest.Index)
 	switch {
 	case id == nil && last > 1:
-		return fmt.Errorf("%s is missing, but there is a raft log: restore it from a backup", path)
+		return fmt.Errorf("%s is missing, but there is a raft log: run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`", path)
 	case id != nil && last == 0 && !id.Joining:
-		return fmt.Errorf("the raft log in %s is missing: restore it from a backup, or remove %s to create a new, empty cluster", s.path("raft"), path)
+		return fmt.Errorf("the raft log in %s is missing: run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`", s.path("raft"))
 	case id != nil && id.Format < identityFormat:
 		id.Format = identityFormat
 		s.id = id

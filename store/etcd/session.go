@@ -18,7 +18,7 @@ const (
 	renewInterval = 2 * time.Second
 )
 
-var errRemoved = errors.New("this server was removed from the cluster: join again with an empty --data-dir")
+var errRemoved = errors.New("this server was removed from the cluster: `skiff rejoin server` brings it back")
 
 // keepAlive renews the session. While that fails, requests fail at once and this server does not lead.
 func (s *Store) keepAlive() {

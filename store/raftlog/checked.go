@@ -10,7 +10,7 @@ import (
 )
 
 // errDamaged means that the votes of this server are unknown.
-var errDamaged = errors.New("it is damaged, so this server's votes are unknown: restore the data directory from a backup")
+var errDamaged = errors.New("it is damaged, so this server's votes are unknown: run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`")
 
 // Stable is a raft.StableStore in raft-boltdb. bbolt only checks its meta pages, and panics on
 // other damaged pages. So each value has a checksum, and Stable returns an error for damage.

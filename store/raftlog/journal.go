@@ -66,7 +66,7 @@ func openJournal(path string, file File, size int64) (*journal, error) {
 		return j, nil
 	}
 	if !validHeader(header) {
-		return nil, fmt.Errorf("the header of the raft journal %s is damaged: restore the data directory from a backup", path)
+		return nil, fmt.Errorf("the header of the raft journal %s is damaged: run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`", path)
 	}
 	j.version = binary.LittleEndian.Uint32(header[4:])
 	if j.version > journalVersion {

@@ -121,7 +121,7 @@ func (l *Log) openJournals() error {
 	slices.SortFunc(l.journals, func(a, b *journal) int { return int(int64(a.generation - b.generation)) })
 	for i, j := range l.journals[min(1, len(l.journals)):] {
 		if before := l.journals[i]; j.first <= before.last() {
-			return fmt.Errorf("the raft journals %s and %s both have entry %d: restore the data directory from a backup", before.path, j.path, j.first)
+			return fmt.Errorf("the raft journals %s and %s both have entry %d: run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`", before.path, j.path, j.first)
 		}
 	}
 	for _, j := range empty {

@@ -79,7 +79,7 @@ func createStable(dir string) error {
 func OpenStable(dir string) (*Stable, error) {
 	s, err := openStable(filepath.Join(dir, stableName))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("raft's stable store is missing, so this server's votes are unknown: restore the data directory from a backup: %w", err)
+		return nil, fmt.Errorf("raft's stable store is missing, so this server's votes are unknown: run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`: %w", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open raft's stable store: %w", err)

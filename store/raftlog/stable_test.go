@@ -103,7 +103,7 @@ func TestDamagedStable(t *testing.T) {
 			if err == nil {
 				_, err = s.GetUint64([]byte("CurrentTerm"))
 			}
-			if err == nil || !strings.Contains(err.Error(), "restore the data directory") {
+			if err == nil || !strings.Contains(err.Error(), "skiff rejoin server") {
 				t.Errorf("error %v", err)
 			}
 		})

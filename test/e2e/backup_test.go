@@ -41,9 +41,7 @@ func TestBackup(t *testing.T) {
 	first.Kubectl("delete", "configmap", "kept")
 	seen := first.Kubectl("create", "configmap", "later", "-o", "jsonpath={.metadata.resourceVersion}")
 
-	refused(t, first.Run("skiff", "backup", "restore", file), 1, `^skiff: backup restore: .* is in use by .*$`)
 	first.Stop()
-	refused(t, first.Run("skiff", "backup", "restore", file), 1, `^skiff: backup restore: .* contains a cluster: remove it with .skiff uninstall., or choose another --data-dir; nothing was changed$`)
 	first.Skiff("uninstall", "--yes", "--delete-data")
 	refused(t, first.Run("skiff", "backup", "restore", file), 1, `^skiff: backup restore: .*: unknown passphrase; pass --backup-passphrase-file$`)
 	refused(t, first.Run("skiff", "backup", "restore", file, "--backup-passphrase-file", client), 1, `^skiff: backup restore: .*: wrong passphrase for this archive; pass the right one with --backup-passphrase-file$`)

@@ -125,10 +125,10 @@ func TestLeaveRoles(t *testing.T) {
 	one.Start("--disable-agent")
 
 	// Neither has a node.
-	if out := one.Skiff("node", "remove", "small"); out != "small is no longer a server of the cluster. If the box still exists, run `skiff uninstall` on it.\n" {
+	if out := one.Skiff("node", "remove", "small"); out != "small is no longer a server of the cluster. If the box still exists, its volumes are still there: `skiff rejoin` on it brings it back as a server or an agent.\n" {
 		t.Errorf("output of remove: %q", out)
 	}
-	refused(t, one.Run("skiff", "node", "remove", "one"), 1, `^skiff: node remove: server one cannot remove itself: run .skiff uninstall. on it, or this command on another server$`)
+	refused(t, one.Run("skiff", "node", "remove", "one"), 1, `^skiff: node remove: server one cannot remove itself: run this command on another server$`)
 	refused(t, one.Run("skiff", "node", "remove", "three"), 1, `^skiff: node remove: .*"three" not found$`)
 	if out := small.Skiff("uninstall", "--yes"); !strings.Contains(out, "(a witness that no longer belongs to its cluster)") {
 		t.Errorf("output of the removed witness's uninstall: %q", out)

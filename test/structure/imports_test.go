@@ -143,7 +143,7 @@ var rules = []rule{
 	{"server/encryption", []string{"server/adminapi", "server/registry", "server/registry/builtin", "internal/pki", "store"},
 		"all values are encrypted between the registry and the store; the table lists the resources"},
 	{"server/adminapi", nil, "skiff's own endpoints share the format of their responses"},
-	{"server/backup", []string{"server/adminapi", "internal/pki", "store/cluster", "store/fsm"}, "a backup contains a server's identities, files and state"},
+	{"server/backup", []string{"server/adminapi", "internal/pki", "store", "store/cluster", "store/fsm"}, "a backup contains a server's identities, files and state"},
 	{"server/dashboard", []string{"server/adminapi", "server/authn/oidc"}, "the page is a client of the API; its server only adds files, issuers and the nodes' history"},
 	{"server/carotation", []string{"server/adminapi", "internal/pki", "store"}, "the desired identities are in the store; their users are notified of changes"},
 	{"server/join", []string{"server/adminapi", "internal/pki", "store"}, "tokens for agents are Secrets; those for servers are in the store, outside of the API"},

@@ -169,7 +169,7 @@ func TestDataDir(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(parent, "version"), []byte(`{"format":1,"role":"server"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := (Box{DataDir: parent, Role: datadir.Agent}).dataDir(t.Context()); r.Verdict != Fail || !strings.HasSuffix(r.Found, "belongs to a skiff server") || !strings.Contains(r.Do, "`skiff uninstall`") {
+	if r := (Box{DataDir: parent, Role: datadir.Agent}).dataDir(t.Context()); r.Verdict != Fail || !strings.HasSuffix(r.Found, "belongs to a skiff server") || !strings.Contains(r.Do, "`skiff rejoin agent ") {
 		t.Errorf("a server's directory, for an agent: %+v", r)
 	}
 }

@@ -30,7 +30,7 @@ func (b Box) dataDir(context.Context) Result {
 	var role *datadir.RoleError
 	switch {
 	case errors.As(err, &role):
-		return fail(fmt.Sprintf("%s belongs to a skiff %s", b.DataDir, role.Is), "choose another --data-dir, or remove that one with `skiff uninstall`")
+		return fail(fmt.Sprintf("%s belongs to a skiff %s", b.DataDir, role.Is), role.Advice())
 	case errors.As(err, &newer):
 		return fail(b.DataDir+" was last used by a newer skiff, "+newer.Marker.Skiff, "install that version or a later one, or choose another --data-dir")
 	case err != nil:

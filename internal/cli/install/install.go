@@ -82,6 +82,9 @@ type installation struct {
 // Run installs Skiff, or upgrades it. If it returns an error, the box is as it was before.
 func Run(ctx context.Context, o Options, show Progress) (*Result, error) {
 	i := &installation{Options: o, show: show}
+	if err := i.followRole(ctx); err != nil {
+		return nil, err
+	}
 	if err := i.prepare(ctx); err != nil {
 		return nil, err
 	}

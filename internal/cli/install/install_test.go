@@ -480,7 +480,7 @@ func TestRefused(t *testing.T) {
 		change  func(*Options)
 		want    string
 	}{
-		"another role":                      {func(b *box) { b.mustInstall("v1") }, func(o *Options) { o.Role = datadir.Agent }, "this box has a skiff server with the data directory /var/lib/skiff already"},
+		"another role":                      {func(b *box) { b.mustInstall("v1") }, func(o *Options) { o.Role = datadir.Agent }, "change its role with `skiff rejoin agent "},
 		"another data directory":            {func(b *box) { b.mustInstall("v1") }, func(o *Options) { o.DataDir = "/srv" }, "/srv has no copy of it"},
 		"another directory for the program": {func(b *box) { b.mustInstall("v1") }, func(o *Options) { o.BinDir = "/opt/bin" }, "skiff is in /usr/local/bin"},
 		"a service made by hand":            {func(b *box) { b.write(unit, "mine") }, nil, "/etc/fake/skiff exists, and was not made by `skiff install`"},

@@ -41,7 +41,7 @@ func (p *program) choose(i *installation) error {
 	}
 	if i.BinDir != "" {
 		if i.before != nil && i.BinDir != dirs[0] {
-			return fmt.Errorf("skiff is in %s: leave out --bin-dir, or move it with `skiff uninstall`", dirs[0])
+			return fmt.Errorf("skiff is in %s: leave out --bin-dir, because an installation cannot be moved", dirs[0])
 		}
 		dirs = []string{i.BinDir}
 	}

@@ -86,7 +86,10 @@ func (r *Record) accepts(role datadir.Role, dataDir string) error {
 	if r == nil || r.Role == role {
 		return r.CheckDataDir(dataDir)
 	}
-	return fmt.Errorf("this box has a skiff %s with the data directory %s already: remove it first with `skiff uninstall`", r.Role, r.DataDir)
+	if r.DataDir == dataDir {
+		return &datadir.RoleError{Dir: dataDir, Is: r.Role, As: role}
+	}
+	return fmt.Errorf("this box has a skiff %s with the data directory %s already: leave out --data-dir", r.Role, r.DataDir)
 }
 
 // owns returns an error if one of the files exists, but was not written by an installation.

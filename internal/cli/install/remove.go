@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"skiff/internal/datadir"
 	"skiff/internal/initsystem"
 )
 
@@ -39,5 +40,9 @@ func (r *Record) Remove(ctx context.Context, system initsystem.System) (notes []
 	if err := errors.Join(errs...); err != nil {
 		return notes, err // with the record, for another try
 	}
-	return notes, removeMade(r.root, r.Made, definition.Logs)
+	former := r.Service() // the box may have had the other role
+	if former.Role = datadir.Server; r.Role == datadir.Server {
+		former.Role = datadir.Agent
+	}
+	return notes, removeMade(r.root, r.Made, append(definition.Logs, system.Definition(former).Logs...))
 }

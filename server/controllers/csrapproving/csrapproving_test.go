@@ -168,7 +168,7 @@ func TestNames(t *testing.T) {
 		}
 		c.want("second after the deletion", second.join("n1"), "")
 		second.register("n1", "192.0.2.12")
-		c.want("first after the deletion", first.join("n1"), `another box has joined as node "n1": run skiff uninstall on this one`)
+		c.want("first after the deletion", first.join("n1"), `another box has joined as node "n1": run skiff rejoin agent --force on this one`)
 
 		// A name becomes available again if the machine does not register.
 		third := c.box(token)

@@ -84,7 +84,7 @@ func checkKey(record *corev1.ConfigMap, node string, c *x509.Certificate) error 
 	case "":
 		return checkWithoutKey(record, node, c)
 	}
-	return unauthorized("another box has joined as node %q: run skiff uninstall on this one and join with another --node-name, or, if that box no longer exists, run kubectl delete node %s and restart skiff here", node, node)
+	return unauthorized("another box has joined as node %q: run skiff rejoin agent --force on this one with another --node-name, or, if that box no longer exists, run kubectl delete node %s and restart skiff here", node, node)
 }
 
 // checkWithoutKey returns an error unless the certificate is valid while no key is recorded for the name:
@@ -149,7 +149,7 @@ func (k *Keyring) onDelete(obj any) {
 // no certificate, so c is that of an agent that had the name earlier, and that would now be trusted like the server.
 func RefuseServerName(c *x509.Certificate, isServer func(name string) bool) error {
 	if node, ok := nodeOf(c); ok && isServer(node) {
-		return unauthorized("a server has joined as %q: run skiff uninstall on this box and join with another --node-name", node)
+		return unauthorized("a server has joined as %q: run skiff rejoin agent --force on this box with another --node-name", node)
 	}
 	return nil
 }

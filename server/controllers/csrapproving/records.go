@@ -97,18 +97,25 @@ func (r records) claim(ctx context.Context, node string, key any, renewal bool) 
 	}
 	fresh := record(node, text)
 	if found {
-		if boxes := revokedBoxes(have); len(boxes) > 0 {
-			fresh.Data[keyRevoked] = strings.Join(boxes, " ")
-		}
-		if left := have.Data[keyLeft]; left != "" {
-			fresh.Data[keyLeft] = left
-		}
+		fresh = successor(have, node, text)
 		if err := r.remove(ctx, have); err != nil {
 			return decision{}, err
 		}
 	}
 	_, err = maps.Create(ctx, fresh, metav1.CreateOptions{})
 	return decision{}, err
+}
+
+// successor returns the record that replaces have for another key. The keys that were locked out stay so.
+func successor(have *corev1.ConfigMap, node, key string) *corev1.ConfigMap {
+	fresh := record(node, key)
+	if boxes := revokedBoxes(have); len(boxes) > 0 {
+		fresh.Data[keyRevoked] = strings.Join(boxes, " ")
+	}
+	if left := have.Data[keyLeft]; left != "" {
+		fresh.Data[keyLeft] = left
+	}
+	return fresh
 }
 
 func nameTaken(node string) decision {
@@ -242,7 +249,7 @@ func revokedText(node string) string {
 }
 
 func leftText(node string) string {
-	return fmt.Sprintf("this box has left the cluster as node %q: run skiff uninstall on it and join again", node)
+	return fmt.Sprintf("this box has left the cluster as node %q: to come back with its volumes, rename the file agent/node.key in its data directory, and run skiff rejoin agent", node)
 }
 
 func fingerprint(text string) string {

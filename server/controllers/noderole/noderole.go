@@ -15,14 +15,14 @@ import (
 	"skiff/server/reconcile"
 )
 
-// label marks the nodes of the control plane.
-const label = "node-role.kubernetes.io/control-plane"
+// Label marks the nodes of the control plane.
+const Label = "node-role.kubernetes.io/control-plane"
 
 // New returns the controller. isServer reports whether a node runs one of the cluster's servers.
 func New(client kubernetes.Interface, f informers.Factory, isServer func(node string) bool) reconcile.Controller {
 	informer := f.Nodes()
 	missing := func(n *corev1.Node) bool {
-		_, ok := n.Labels[label]
+		_, ok := n.Labels[Label]
 		return !ok && isServer(n.Name)
 	}
 	return reconcile.Controller{
@@ -40,9 +40,17 @@ func New(client kubernetes.Interface, f informers.Factory, isServer func(node st
 			if err != nil {
 				return reconcile.Result{}, err
 			}
-			patch := []byte(`{"metadata":{"labels":{"` + label + `":""}}}`)
+			patch := []byte(`{"metadata":{"labels":{"` + Label + `":""}}}`)
 			_, err = client.CoreV1().Nodes().Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
 			return reconcile.Result{}, reconcile.IgnoreNotFound(err)
 		}),
 	}
+}
+
+// Unlabel removes the label from the node, if there is one, of a server that has become an agent. The
+// controller does not, because administrators may set it on other nodes as well.
+func Unlabel(ctx context.Context, client kubernetes.Interface, node string) error {
+	patch := []byte(`{"metadata":{"labels":{"` + Label + `":null}}}`)
+	_, err := client.CoreV1().Nodes().Patch(ctx, node, types.MergePatchType, patch, metav1.PatchOptions{})
+	return reconcile.IgnoreNotFound(err)
 }

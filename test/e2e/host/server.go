@@ -33,3 +33,11 @@ func (h *Host) Token() string {
 	}
 	return strings.TrimSpace(string(text))
 }
+
+// Rejoin runs `skiff rejoin` with arguments on a host on which nothing runs, and returns when the server or
+// agent that it continues as has reported that it is ready.
+func (h *Host) Rejoin(args ...string) {
+	h.t.Helper()
+	h.launch("rejoin", args)
+	h.AwaitReady()
+}

@@ -1,0 +1,51 @@
+package csrapproving
+
+import (
+	"context"
+	"crypto/x509"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/retry"
+)
+
+// HasOther reports whether a key is recorded for the node, and is not key, a public key in DER form.
+func (k *Keyring) HasOther(ctx context.Context, node string, key []byte) (bool, error) {
+	have, err := k.client.CoreV1().ConfigMaps(Namespace).Get(ctx, RecordName(node), metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return false, nil
+	}
+	return err == nil && keyOf(have) != "" && keyOf(have) != string(key), err
+}
+
+// Record makes the node's name belong to a public key in DER form, so that a server can continue as an
+// agent with its Node. Keys that were revoked stay so.
+func (k *Keyring) Record(ctx context.Context, node string, key []byte) error {
+	public, err := x509.ParsePKIXPublicKey(key)
+	if err != nil {
+		return apierrors.NewBadRequest("the node's key: " + err.Error())
+	}
+	text, err := encode(public)
+	if err != nil {
+		return err
+	}
+	maps := k.client.CoreV1().ConfigMaps(Namespace)
+	// The controller may update the record at the same time.
+	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		have, err := maps.Get(ctx, RecordName(node), metav1.GetOptions{})
+		if apierrors.IsNotFound(err) {
+			_, err = maps.Create(ctx, record(node, text), metav1.CreateOptions{})
+			return err
+		}
+		if err != nil || have.Data[keyKey] == text {
+			return err
+		}
+		if slices.Contains(revokedBoxes(have), fingerprint(text)) {
+			return apierrors.NewBadRequest(revokedText(node))
+		}
+		have.Data = successor(have, node, text).Data
+		_, err = maps.Update(ctx, have, metav1.UpdateOptions{})
+		return err
+	})
+}
