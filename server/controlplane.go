@@ -49,6 +49,8 @@ import (
 	"skiff/server/dashboard"
 	"skiff/server/encryption"
 	"skiff/server/join"
+	"skiff/server/manifests"
+	"skiff/server/manifests/folder"
 	"skiff/server/membership"
 	"skiff/server/networkpolicyfeed"
 	"skiff/server/nodeconn"
@@ -67,7 +69,6 @@ import (
 	"skiff/server/registry/metrics"
 	"skiff/server/registry/rbac"
 	"skiff/server/registry/resource"
-	"skiff/server/staticfiles"
 	"skiff/server/tunnel"
 	"skiff/server/volumeadmin"
 	"skiff/store"
@@ -113,6 +114,10 @@ type controlPlane struct {
 	// infoChanged and endpointsChanged receive a value when the set of reachable servers or their
 	// addresses changes.
 	infoChanged, endpointsChanged <-chan struct{}
+
+	// files are the cluster's manifests and chart archives, and folders this server's copies.
+	files   *manifests.Cluster
+	folders *folder.Folder
 
 	// backups makes scheduled backups, nil if there are none.
 	backups *backup.Scheduler
@@ -170,6 +175,9 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 	}
 	cp.events = events.NewBroadcaster(cp.admin, clock.RealClock{}, slog.Default())
 	if err := cp.makeKeyring(); err != nil {
+		return nil, err
+	}
+	if err := cp.makeFiles(handler); err != nil {
 		return nil, err
 	}
 	if err := cp.makeAPI(); err != nil {
@@ -288,8 +296,9 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		clusterinfo.LeavePath: adminapi.Handler(cp.nodeKeys.Leave),
 
 		membership.Path:            cp.members(),
-		staticfiles.Path:           cp.cfg.staticFiles(),
 		volumeadmin.Path:           &volumeadmin.Server{Client: cp.admin, Nodes: volumeapi.Client{Nodes: cp.nodes}},
+		manifests.Path:             cp.files,
+		manifests.StaticPath:       cp.files,
 		backup.Path:                cp.backup(),
 		SettingsPath:               adminapi.Handler(cp.settings),
 		carotation.Path:            cp.caRotation,
@@ -424,6 +433,7 @@ func (cp *controlPlane) start(ctx context.Context, group *errgroup.Group) error 
 	group.Go(func() error { return cp.state.pki.Run(ctx) })
 	group.Go(func() error { return cp.caRotation.Run(ctx) })
 	group.Go(func() error { cp.state.keys.Run(ctx); return nil })
+	group.Go(func() error { cp.folders.Run(ctx); return nil })
 	group.Go(func() error { cp.crds.Run(ctx); return nil })
 	group.Go(func() error { return cp.policyFeed.Run(ctx) })
 	group.Go(func() error { return cp.addrs.Run(ctx, cp.addressChanged) })

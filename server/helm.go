@@ -2,10 +2,8 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"skiff/internal/datadir"
 	"skiff/internal/helmchart"
@@ -13,17 +11,12 @@ import (
 	"skiff/runtime/payload"
 	"skiff/server/controllers/definitions"
 	"skiff/server/controllers/helm"
-	"skiff/server/staticfiles"
 )
-
-func (c *Config) staticFiles() staticfiles.Dir {
-	return staticfiles.Dir(filepath.Join(c.DataDir, datadir.StaticDir))
-}
 
 // makeChartsDir creates the directory that users copy archives to. Only they need it.
 func (c *Config) makeChartsDir() {
 	if !c.Disabled("helm-controller") {
-		_ = os.MkdirAll(filepath.Join(string(c.staticFiles()), "charts"), 0o700)
+		_ = os.MkdirAll(filepath.Join(c.DataDir, datadir.StaticDir, "charts"), 0o700)
 	}
 }
 
@@ -45,14 +38,6 @@ func (l leader) helm() helm.Helm {
 			dir, err := payload.Stage(filepath.Join(l.cfg.DataDir, "bin"), payload.Kubectl)
 			return filepath.Join(dir, payload.Kubectl), err
 		},
-		Static: staticfiles.Cluster{
-			Own: l.cfg.staticFiles(),
-			Others: func() []string {
-				return slices.DeleteFunc(slices.Clone(l.servers()), func(s string) bool { return s == l.addrs.hostPort() })
-			},
-			TLS: func() *tls.Config {
-				return &tls.Config{RootCAs: l.state.pki.Server.Pool(), GetClientCertificate: l.clientCertificate.GetClientCertificate}
-			},
-		},
+		Static: l.files,
 	}
 }

@@ -176,8 +176,7 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 	if err != nil || cfg.Disabled("manifests") {
 		return list, err
 	}
-	applier, err := l.newManifests(handler)
-	return append(list, applier), err
+	return append(list, l.newManifests()), nil
 }
 
 func (l leader) newScheduler() (*scheduler.Scheduler, error) {

@@ -102,6 +102,7 @@ func newApp(stdout, stderr io.Writer) *cli.App {
 			certificateCommand(),
 			secretsCommand(),
 			volumeCommand(),
+			manifestCommand(),
 			backupCommand(),
 			storeCommand(),
 			imagesCommand(),

@@ -31,6 +31,8 @@ const (
 	// as they do.
 	VolumesDir  = "volumes"
 	VolumesFile = "volumes.json"
+	// SeenFile stores what the server last saw in ManifestsDir and StaticDir.
+	SeenFile = "seen.json"
 )
 
 const (

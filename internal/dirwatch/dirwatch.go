@@ -43,6 +43,7 @@ var ErrGone = errors.New("the directory was removed")
 // Watch watches one directory, without its subdirectories.
 type Watch struct {
 	file   *os.File
+	fd     int // of file, whose method Fd would make reads block
 	dir    string
 	events Event
 }
@@ -55,11 +56,21 @@ func New(dir string, events Event) (*Watch, error) {
 		return nil, fmt.Errorf("watch %s: %w", dir, err)
 	}
 	f := os.NewFile(uintptr(fd), "inotify")
-	if _, err := unix.InotifyAddWatch(fd, dir, uint32(events&^onlyLinks)|unix.IN_MOVE_SELF|unix.IN_ONLYDIR); err != nil {
+	w := &Watch{f, fd, dir, events}
+	if err := w.Add(dir); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("watch %s: %w", dir, err)
+		return nil, err
 	}
-	return &Watch{f, dir, events}, nil
+	return w, nil
+}
+
+// Add watches a further directory, for events other than Linked. Next does not say which directory a name is
+// in. Add must not be called after Close.
+func (w *Watch) Add(dir string) error {
+	if _, err := unix.InotifyAddWatch(w.fd, dir, uint32(w.events&^onlyLinks)|unix.IN_MOVE_SELF|unix.IN_ONLYDIR); err != nil {
+		return fmt.Errorf("watch %s: %w", dir, err)
+	}
+	return nil
 }
 
 // Next waits for changes and returns the names of the files, possibly none. An empty name means that events

@@ -12,6 +12,9 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -162,17 +165,29 @@ func (s *Server) files() (map[string][]byte, error) {
 	return all, nil
 }
 
-// addFiles adds a file, or all files below a directory, if it exists.
-func addFiles(all map[string][]byte, dir, name string) error {
-	err := fs.WalkDir(os.DirFS(dir), name, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() {
-			return err
-		}
-		all[path], err = os.ReadFile(filepath.Join(dir, path))
-		return err
-	})
-	if errors.Is(err, fs.ErrNotExist) {
+// addFiles adds a file, or all files below a directory, if it exists. It adds what links lead to, because
+// their targets may be lost with the box. parents are the directories through which name was reached.
+func addFiles(all map[string][]byte, dir, name string, parents ...fs.FileInfo) error {
+	path := filepath.Join(dir, name)
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENOTDIR):
 		return nil
+	case err != nil:
+		return err
+	case info.Mode().IsRegular():
+		all[name], err = os.ReadFile(path)
+		return err
+	case !info.IsDir() || slices.ContainsFunc(parents, func(p fs.FileInfo) bool { return os.SameFile(p, info) }):
+		return nil
+	}
+	// A link to a folder of manifests may lead to a whole repository, and the state has its manifests.
+	if _, err := os.Readlink(path); err == nil && strings.HasPrefix(name, datadir.ManifestsDir+"/") {
+		return nil
+	}
+	entries, err := os.ReadDir(path)
+	for i := 0; err == nil && i < len(entries); i++ {
+		err = addFiles(all, dir, filepath.Join(name, entries[i].Name()), append(parents, info)...)
 	}
 	return err
 }

@@ -19,6 +19,9 @@ import (
 // encrypted, because servers read them before they have any key.
 const internal = "skiff.internal/"
 
+// FilesPrefix is the exception: the cluster's manifests and chart archives are encrypted like Secrets.
+const FilesPrefix = internal + "files/"
+
 // Prefix is the prefix of all keys in the store that this package uses.
 const Prefix = internal + "encryption/"
 
@@ -165,7 +168,7 @@ func (r *ring) open(by *kek.Key, before *ring) error {
 // covers reports whether the value of a key in the store must be encrypted.
 func (r *ring) covers(key string) bool {
 	if strings.HasPrefix(key, internal) {
-		return false
+		return strings.HasPrefix(key, FilesPrefix)
 	}
 	resource, _, _ := strings.Cut(key, "/")
 	_, group, _ := strings.Cut(resource, ".")

@@ -19,9 +19,12 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 )
 
-// annotationFile contains the name of the manifest from which an object was created. Objects
-// without it are not deleted.
-const annotationFile = "skiff/manifest"
+const (
+	// annotationFile contains the name of the manifest that an object is in. Objects without it are not pruned.
+	annotationFile = "skiff/manifest"
+	// annotationCreated tells the objects that were created from a manifest from those that it has adopted.
+	annotationCreated = "skiff/created-from-manifest"
+)
 
 // fieldManager is the field manager of the applied fields.
 const fieldManager = "skiff-manifests"
@@ -37,9 +40,21 @@ const (
 	changed
 )
 
+// applyLeniently applies a document even if it has unknown fields, as k3s does. ignored then names them.
+func applyLeniently(ctx context.Context, client dynamic.Interface, it *item) (done outcome, ignored, err error) {
+	done, strict := apply(ctx, client, it, metav1.FieldValidationStrict)
+	if !apierrors.IsBadRequest(strict) && !apierrors.IsInvalid(strict) {
+		return done, nil, strict
+	}
+	if done, err = apply(ctx, client, it, metav1.FieldValidationIgnore); err != nil {
+		return done, nil, strict // a misspelled field often explains the other error
+	}
+	return done, strict, nil
+}
+
 // apply applies a document like kubectl apply. It removes fields that an earlier version of the
-// document contained and keeps fields that others set. Unknown fields are rejected.
-func apply(ctx context.Context, client dynamic.Interface, it *item) (outcome, error) {
+// document contained and keeps fields that others set.
+func apply(ctx context.Context, client dynamic.Interface, it *item, validation string) (outcome, error) {
 	want, err := it.object()
 	if err != nil {
 		return unchanged, err
@@ -52,7 +67,8 @@ func apply(ctx context.Context, client dynamic.Interface, it *item) (outcome, er
 		if err := annotateApplied(want, it.file, nil); err != nil {
 			return unchanged, err
 		}
-		_, err = objects.Create(ctx, want, metav1.CreateOptions{FieldManager: fieldManager, FieldValidation: metav1.FieldValidationStrict})
+		annotate(want, annotationCreated, "true")
+		_, err = objects.Create(ctx, want, metav1.CreateOptions{FieldManager: fieldManager, FieldValidation: validation})
 		return created, err
 	case err != nil:
 		return unchanged, err
@@ -66,7 +82,7 @@ func apply(ctx context.Context, client dynamic.Interface, it *item) (outcome, er
 	if err != nil || string(patch) == "{}" {
 		return unchanged, err
 	}
-	now, err := objects.Patch(ctx, it.identity.name, kind, patch, metav1.PatchOptions{FieldManager: fieldManager, FieldValidation: metav1.FieldValidationStrict})
+	now, err := objects.Patch(ctx, it.identity.name, kind, patch, metav1.PatchOptions{FieldManager: fieldManager, FieldValidation: validation})
 	if err != nil || now.GetResourceVersion() == live.GetResourceVersion() { // the patch had no effect
 		return unchanged, err
 	}
@@ -83,7 +99,7 @@ func resource(client dynamic.Interface, r schema.GroupVersionResource, namespace
 // annotateApplied adds the file name and the object's own configuration, which the next apply
 // compares with. others contains the annotations of the live object.
 func annotateApplied(want *unstructured.Unstructured, file string, others map[string]string) error {
-	removeLastApplied(want)
+	removeLiveFields(want)
 	last, err := runtime.Encode(unstructured.UnstructuredJSONScheme, want)
 	if err != nil {
 		return fmt.Errorf("encode the object: %w", err)

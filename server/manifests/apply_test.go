@@ -18,7 +18,7 @@ func applyText(t *testing.T, s *script, text string) (outcome, *unstructured.Uns
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds, err := servedKinds(t.Context(), s.client.Discovery())
+	kinds, err := servedKinds(t.Context(), s.Client.Discovery())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,11 +26,11 @@ func applyText(t *testing.T, s *script, text string) (outcome, *unstructured.Uns
 	if err != nil {
 		t.Fatal(err)
 	}
-	done, err := apply(t.Context(), s.dynamic, it)
+	done, err := apply(t.Context(), s.Dynamic, it, metav1.FieldValidationStrict)
 	if err != nil {
 		t.Fatal(err)
 	}
-	live, err := resource(s.dynamic, it.resource, it.identity.namespace).Get(t.Context(), it.identity.name, metav1.GetOptions{})
+	live, err := resource(s.Dynamic, it.resource, it.identity.namespace).Get(t.Context(), it.identity.name, metav1.GetOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,6 +90,8 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: copy
+  resourceVersion: "7"
+  uid: of-another-cluster
   annotations:
     kubectl.kubernetes.io/last-applied-configuration: '{"data":{"old":"1"}}'
     skiff/manifest: elsewhere.yaml
@@ -98,6 +100,7 @@ data: {new: "1"}`)
 	want := map[string]string{
 		annotationLastApplied: `{"apiVersion":"v1","data":{"new":"1"},"kind":"ConfigMap","metadata":{"annotations":{"mine":"stays"},"name":"copy","namespace":"default"}}` + "\n",
 		annotationFile:        "big.yaml",
+		annotationCreated:     "true",
 		"mine":                "stays",
 	}
 	if got := live.GetAnnotations(); fmt.Sprint(got) != fmt.Sprint(want) {

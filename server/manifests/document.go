@@ -9,6 +9,8 @@ import (
 	"io"
 	"strings"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/json"
@@ -25,6 +27,8 @@ type document struct {
 	gvk             schema.GroupVersionKind
 	namespace, name string
 	json            []byte
+	// merged means that the text has several objects without a separator, of which this is the last.
+	merged bool
 }
 
 // object decodes the document.
@@ -40,6 +44,11 @@ func (d *document) object() (*unstructured.Unstructured, error) {
 // document makes the whole file invalid. Otherwise, the objects after the error would be missing
 // and therefore deleted from the cluster.
 func parse(data []byte) ([]document, error) {
+	// Editors on Windows write a byte order mark, and some of them UTF-16.
+	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	if err != nil {
+		return nil, err
+	}
 	texts, err := split(data)
 	if err != nil {
 		return nil, err
@@ -51,17 +60,27 @@ func parse(data []byte) ([]document, error) {
 			return nil, fmt.Errorf("document %d, from line %d: %w", i+1, text.line, err)
 		}
 		for _, d := range found {
-			d.number = i + 1
+			d.number, d.merged = i+1, text.merged
 			list = append(list, d)
 		}
 	}
 	return list, nil
 }
 
+// ObjectNames returns the names of the objects in a manifest, or why it is invalid.
+func ObjectNames(manifest []byte) (names []string, err error) {
+	documents, err := parse(manifest)
+	for _, d := range documents {
+		names = append(names, d.name)
+	}
+	return names, err
+}
+
 // text is a document with its first line number.
 type text struct {
-	line int
-	json []byte
+	line   int
+	json   []byte
+	merged bool
 }
 
 func split(data []byte) ([]text, error) {
@@ -79,11 +98,11 @@ func split(data []byte) ([]text, error) {
 			return nil, err
 		}
 		at += max(0, bytes.Index(data[at:], doc))
-		t := text{line: 1 + bytes.Count(data[:at], []byte("\n"))}
+		t := text{line: 1 + bytes.Count(data[:at], []byte("\n")), merged: bytes.Count(append([]byte("\n"), doc...), []byte("\nkind:")) > 1}
 		at += len(doc)
-		if t.json, err = yaml.YAMLToJSONStrict(doc); err != nil {
+		if t.json, err = yaml.YAMLToJSON(doc); err != nil {
 			// Parse again with leading empty lines to get a line number relative to the file.
-			_, err = yaml.YAMLToJSONStrict(append(bytes.Repeat([]byte("\n"), t.line-1), doc...))
+			_, err = yaml.YAMLToJSON(append(bytes.Repeat([]byte("\n"), t.line-1), doc...))
 			return nil, fmt.Errorf("document %d: %s", len(list)+1, oneLine(err))
 		}
 		if !bytes.Equal(t.json, []byte("null")) { // only comments
@@ -120,7 +139,7 @@ func objectsOf(text []byte) ([]document, error) {
 	if err := json.Unmarshal(text, &u.Object); err != nil {
 		return nil, errors.New("is not a Kubernetes object with apiVersion, kind and metadata")
 	}
-	if u.IsList() && strings.HasSuffix(u.GetKind(), "List") {
+	if items, ok := u.Object["items"]; ok && (items == nil || u.IsList()) && strings.HasSuffix(u.GetKind(), "List") {
 		return itemsOf(u)
 	}
 	for _, field := range []string{"name", "namespace"} {

@@ -11,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/json"
+
+	"skiff/server/manifests/folder"
 )
 
 // The last applied configuration is stored in an annotation of the object. It is kubectl's
@@ -23,7 +25,7 @@ const (
 )
 
 // maxLastApplied is the maximum size of a decompressed configuration.
-const maxLastApplied = maxFile
+const maxLastApplied = folder.MaxManifest
 
 // annotationSpace returns the space that is available for the last applied configuration.
 func annotationSpace(sets ...map[string]string) int {
@@ -81,10 +83,13 @@ func decodeLastApplied(live, want *unstructured.Unstructured) ([]byte, error) {
 	return json.Marshal(before.Object)
 }
 
-// removeLastApplied removes this package's annotations from a document, because users may have
-// copied it from a live object.
-func removeLastApplied(o *unstructured.Unstructured) {
-	for _, key := range []string{annotationLastApplied, annotationCompressed, annotationFile} {
+// removeLiveFields removes this package's annotations and the API server's fields from a document, because users
+// may have copied it from a live object.
+func removeLiveFields(o *unstructured.Unstructured) {
+	for _, key := range []string{annotationLastApplied, annotationCompressed, annotationFile, annotationCreated} {
 		unstructured.RemoveNestedField(o.Object, "metadata", "annotations", key)
+	}
+	for _, field := range []string{"uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"} {
+		unstructured.RemoveNestedField(o.Object, "metadata", field)
 	}
 }

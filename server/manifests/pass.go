@@ -1,32 +1,33 @@
 package manifests
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
-	"time"
+	"strings"
 
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"skiff/server/manifests/fileset"
 )
-
-// errDirMissing means that a directory with applied manifests no longer exists. This may be a
-// mistake or an unmounted disk, so the objects must not be deleted.
-var errDirMissing = errors.New("the directory is missing, so its objects are kept; create an empty directory to delete them")
 
 // syncState is the state of a reconcile.
 type syncState struct {
 	*reconciler
+	files    fileset.Files
 	recorded []*fileRecord
-	kinds    *kinds
+	objects  objects
+	// cascades is nil until something is to be pruned.
+	cascades cascades
 	problems []problem
 	counts   map[string]*count
-	// wait is the time until the next reconcile, which checks whether missing files are still
-	// missing.
-	wait time.Duration
+}
+
+// file is a stored manifest. Its name is relative to the folder.
+type file struct {
+	name string
+	text []byte
 }
 
 // count contains the number of changes for one file.
@@ -50,145 +51,113 @@ func (p *syncState) log() {
 }
 
 // run makes as many changes as possible and adds errors to problems.
-func (p *syncState) run(ctx context.Context) error {
-	var err error
-	if p.recorded, err = p.records().load(ctx); err != nil {
+func (p *syncState) run(ctx context.Context) (err error) {
+	if p.files, err = p.Set.Files(ctx); err != nil {
 		return err
 	}
-	files, err := readDir(p.Dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		if slices.ContainsFunc(p.recorded, func(r *fileRecord) bool { return r.server == p.Server }) {
-			return fmt.Errorf("%s: %w", p.Dir, errDirMissing)
-		}
-		return nil
-	}
-	if err != nil {
+	if p.recorded, err = loadRecords(ctx, p.Set); err != nil {
 		return err
 	}
-	if len(files) == 0 && len(p.recorded) == 0 {
-		return nil
-	}
-	if p.kinds, err = servedKinds(ctx, p.Client.Discovery()); err != nil {
+	if err := p.migrate(ctx, p.files); err != nil {
 		return err
 	}
-	found := p.resolve(files)
-	p.holdMissing(found)
-	p.execute(ctx, files, makePlan(found, p.own(files)))
+	files, err := p.read(ctx)
+	if err != nil || len(files) == 0 && len(p.recorded) == 0 {
+		return err
+	}
+	p.objects.client = p.Dynamic
+	if p.objects.kinds, err = servedKinds(ctx, p.Client.Discovery()); err != nil {
+		return err
+	}
+	p.execute(ctx, files, makePlan(p.resolve(files), p.recorded))
 	return nil
 }
 
-// resolve finds the resources of the documents in each file. Files with a problem are held.
+func (p *syncState) read(ctx context.Context) (files []file, err error) {
+	for _, f := range p.files.Sorted() {
+		if name, ok := strings.CutPrefix(f.Name, fileset.Manifests); ok && f.Stored() {
+			text := bytes.NewBuffer(make([]byte, 0, f.Size))
+			if err := p.Set.Copy(ctx, text, f); err != nil {
+				return nil, err
+			}
+			files = append(files, file{name, text.Bytes()})
+		}
+	}
+	return files, nil
+}
+
+// resolve finds the resources of the documents in each file. A removed file counts as one without documents.
 func (p *syncState) resolve(files []file) directory {
-	f := directory{read: map[string][]*item{}, held: map[string]bool{}, missing: map[string]bool{}}
-	for i := range files {
-		name := files[i].name
-		if err := p.problemOf(&files[i]); err != nil {
-			f.held[name] = true
-			busy := errors.Is(err, errBeingWritten)
-			p.problem(problem{file: name, text: err.Error(), transient: busy, retry: busy})
-			continue
-		}
-		f.read[name] = nil
-		for _, d := range files[i].documents {
-			it, err := p.kinds.resolve(name, d)
-			if errors.Is(err, errUnserved) && p.tries < 3 && slices.Contains(p.ExpectedGroups, d.gvk.Group) {
-				p.problem(awaitsDefinitions(name))
-				continue
-			}
-			if err != nil {
-				p.problem(problem{file: name, text: fmt.Sprintf("document %d, %s %s: %v", d.number, d.gvk.Kind, d.name, err), retry: true, unserved: errors.Is(err, errUnserved)})
-				continue
-			}
-			f.read[name] = append(f.read[name], it)
-		}
-	}
-	return f
-}
-
-// problemOf returns the reason why a file must not be applied. An empty file may be the result of a
-// power failure or a full disk. To delete its objects, users must remove the file.
-func (p *syncState) problemOf(f *file) error {
-	if f.problem != nil || len(f.documents) > 0 {
-		return f.problem
-	}
-	if i := p.find(f.name); i >= 0 && len(p.recorded[i].objects) > 0 {
-		return errors.New("is empty, so its objects are kept; remove the file to delete them")
-	}
-	return nil
-}
-
-// holdMissing finds recorded files of this server that no longer exist. Until goneAfter has passed,
-// they are marked as missing; after that, they count as files without documents.
-func (p *syncState) holdMissing(f directory) {
-	was, now := p.missing, p.Clock.Now()
-	p.missing = map[string]time.Time{}
+	dir := directory{read: map[string][]*item{}, held: map[string]bool{}}
 	for _, r := range p.recorded {
-		if _, there := f.read[r.file]; there || f.held[r.file] || r.server != p.Server {
-			continue
+		if f := p.files.Get(fileset.Manifests + r.file); f.Removed {
+			dir.read[r.file] = nil
+		} else if !f.Stored() {
+			dir.held[r.file] = true
 		}
-		since, known := was[r.file]
-		if !known {
-			since = now
-		}
-		p.missing[r.file] = since
-		if left := goneAfter - now.Sub(since); left > 0 {
-			f.missing[r.file] = true
-			p.wait = max(p.wait, left)
-			continue
-		}
-		f.read[r.file] = nil
 	}
+	for _, f := range files {
+		documents, err := parse(f.text)
+		if err != nil { // another version of Skiff has stored it
+			dir.held[f.name] = true
+			p.problem(problem{file: f.name, text: err.Error()})
+			continue
+		}
+		dir.read[f.name] = nil
+		for _, d := range documents {
+			if it := p.resolveDocument(f.name, d); it != nil {
+				dir.read[f.name] = append(dir.read[f.name], it)
+			}
+		}
+	}
+	return dir
 }
 
-// own returns the records of files that are or were in this directory.
-func (p *syncState) own(files []file) []*fileRecord {
-	return slices.DeleteFunc(slices.Clone(p.recorded), func(r *fileRecord) bool {
-		return r.server != p.Server && !slices.ContainsFunc(files, func(f file) bool { return f.name == r.file })
-	})
+// resolveDocument returns nil if the document cannot be applied now.
+func (p *syncState) resolveDocument(file string, d document) *item {
+	if d.merged {
+		p.problem(problem{file: file, text: fmt.Sprintf("document %d has more than one kind, and only the last one is used; is a line with --- missing?", d.number)})
+	}
+	it, err := p.objects.kinds.resolve(file, d)
+	if errors.Is(err, errUnserved) && p.tries < 3 && slices.Contains(p.ExpectedGroups, d.gvk.Group) {
+		p.problem(awaitsDefinitions(file))
+	} else if err != nil {
+		p.problem(problem{file: file, text: fmt.Sprintf("document %d, %s %s: %v", d.number, d.gvk.Kind, d.name, err), retry: true, unserved: errors.Is(err, errUnserved)})
+	}
+	return it
 }
 
 // execute first records the objects that it is going to create, so that none is lost. It then
-// applies documents, deletes unwanted objects and updates the records.
+// applies documents, prunes unwanted objects and updates the records.
 func (p *syncState) execute(ctx context.Context, files []file, plan plan) {
 	p.problems = append(p.problems, plan.problems...)
 	failed := map[string]bool{}
 	for file, objects := range plan.wanted {
 		rec := p.recordOf(file)
-		failed[file] = !p.saveRecord(ctx, rec, union(objects, rec.objects))
+		failed[file] = !p.saveRecord(ctx, rec, union(objects, rec.Objects))
 	}
+	wanted := map[identity]bool{}
 	for _, it := range plan.apply {
-		if !failed[it.file] && ctx.Err() == nil {
+		if wanted[it.identity] = true; !failed[it.file] && ctx.Err() == nil {
 			p.apply(ctx, it)
 		}
 	}
-	left, incomplete := map[string][]identity{}, p.failedFiles(files)
+	pending, incomplete := map[string][]identity{}, p.failedFiles(files)
 	for _, rm := range plan.remove {
 		if ctx.Err() != nil || p.postpones(rm, incomplete) || !p.remove(ctx, rm) {
-			left[rm.file] = append(left[rm.file], rm.identity)
+			pending[rm.file] = append(pending[rm.file], rm.identity)
 		}
 	}
 	for file, objects := range plan.wanted {
-		if !failed[file] {
-			p.saveRecord(ctx, p.recordOf(file), union(objects, left[file]))
+		if rec := p.recordOf(file); !failed[file] {
+			rec.forgetLeft(func(l leftObject) bool { return wanted[l.Object] || l.isGone(ctx, p.objects) })
+			p.saveRecord(ctx, rec, union(objects, pending[file]))
 		}
 	}
 }
 
-// find returns the index of a file's record, or -1 if there is none.
-func (p *syncState) find(file string) int {
-	return slices.IndexFunc(p.recorded, func(r *fileRecord) bool { return r.file == file })
-}
-
-// eventObject returns the object for events about a file.
-func (p *syncState) eventObject(file string) *corev1.ConfigMap {
-	if i := p.find(file); i >= 0 && p.recorded[i].stored != nil {
-		return p.recorded[i].stored
-	}
-	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: recordName(file)}}
-}
-
 func (p *syncState) recordOf(file string) *fileRecord {
-	if i := p.find(file); i >= 0 {
+	if i := slices.IndexFunc(p.recorded, func(r *fileRecord) bool { return r.file == file }); i >= 0 {
 		return p.recorded[i]
 	}
 	rec := &fileRecord{file: file}
@@ -197,7 +166,7 @@ func (p *syncState) recordOf(file string) *fileRecord {
 }
 
 func (p *syncState) saveRecord(ctx context.Context, rec *fileRecord, objects []identity) bool {
-	err := p.records().save(ctx, rec, objects)
+	err := rec.save(ctx, p.Set, objects)
 	if err != nil {
 		p.problem(problem{file: rec.file, text: err.Error(), retry: true})
 	}
@@ -205,7 +174,10 @@ func (p *syncState) saveRecord(ctx context.Context, rec *fileRecord, objects []i
 }
 
 func (p *syncState) apply(ctx context.Context, it *item) {
-	done, err := apply(ctx, p.Dynamic, it)
+	done, ignored, err := applyLeniently(ctx, p.Dynamic, it)
+	if ignored != nil {
+		p.problem(problem{file: it.file, text: fmt.Sprintf("%s: applied without its unknown fields: %s", it, explain(ignored)), ignoredIn: it.identity})
+	}
 	switch {
 	case err != nil:
 		p.problem(problem{file: it.file, text: fmt.Sprintf("%s: %s", it, explain(err)), retry: true})
@@ -233,18 +205,13 @@ func awaitsDefinitions(file string) problem {
 	return problem{file: file, text: "waits for custom resource definitions", transient: true, retry: true}
 }
 
-// remove deletes an object. It reports whether the object can be removed from the record.
+// remove prunes an object. It reports whether the object can be removed from the record.
 func (p *syncState) remove(ctx context.Context, rm removal) bool {
-	was, err := remove(ctx, p.Dynamic, p.kinds, rm)
+	err := p.prune(ctx, rm)
 	if err != nil {
-		kept := errors.Is(err, errDeletionForbidden)
-		p.problem(problem{file: rm.file, text: fmt.Sprintf("%s: %v", rm.identity, err), retry: !kept, past: kept})
-		return kept
+		p.problem(problem{file: rm.file, text: fmt.Sprintf("%s: %v", rm.identity, err), retry: true})
 	}
-	if was {
-		p.count(rm.file).removed++
-	}
-	return true
+	return err == nil
 }
 
 // union returns a, followed by the elements of b that are not in a.

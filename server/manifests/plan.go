@@ -1,6 +1,8 @@
 package manifests
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,6 +26,16 @@ func (i identity) String() string {
 	return i.GroupKind.String() + " " + i.namespace + "/" + i.name
 }
 
+// MarshalText implements encoding.TextMarshaler.
+func (i identity) MarshalText() ([]byte, error) { return []byte(i.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler. An invalid name, which the API server has rejected, must not
+// make the whole record unreadable.
+func (i *identity) UnmarshalText(text []byte) error {
+	*i, _ = parseIdentity(string(text))
+	return nil
+}
+
 func parseIdentity(s string) (identity, bool) {
 	kind, name, ok := strings.Cut(s, " ")
 	if !ok || kind == "" {
@@ -38,7 +50,7 @@ func parseIdentity(s string) (identity, bool) {
 
 // applyFirst contains kinds that other objects depend on. They are applied first and deleted last.
 var applyFirst = []schema.GroupKind{
-	{Kind: "Namespace"},
+	namespaceKind,
 	definitionKind,
 }
 
@@ -77,25 +89,22 @@ type plan struct {
 	problems []problem
 }
 
-// directory is the state of the files in the directory.
+// directory is the state of the files.
 type directory struct {
 	// read contains the documents of valid files.
 	read map[string][]*item
 	// held contains files with a problem. Their recorded objects are kept.
 	held map[string]bool
-	// missing contains files that may have been removed. Their recorded objects are kept unless
-	// another file contains them, so that files can be renamed.
-	missing map[string]bool
 }
 
-// makePlan compares the files with the records. An object in two files belongs to the file whose
-// name sorts first, so that the result does not depend on the order of changes.
+// makePlan compares the files with the records. An object in two files belongs to the file that
+// comes first, so that the result does not depend on the order of changes.
 func makePlan(f directory, records []*fileRecord) plan {
 	p := plan{wanted: map[string][]identity{}}
 	owner := map[identity]string{}
 	keep := func(file string) {
 		for _, r := range records {
-			for _, id := range r.objects {
+			for _, id := range r.Objects {
 				if _, taken := owner[id]; r.file == file && !taken {
 					owner[id] = file
 				}
@@ -103,7 +112,8 @@ func makePlan(f directory, records []*fileRecord) plan {
 		}
 	}
 	names := slices.AppendSeq(slices.Collect(maps.Keys(f.held)), maps.Keys(f.read))
-	slices.Sort(names)
+	slices.SortFunc(names, compareFiles)
+	texts := map[identity][]byte{}
 	for _, name := range names {
 		if f.held[name] {
 			keep(name)
@@ -112,33 +122,37 @@ func makePlan(f directory, records []*fileRecord) plan {
 		p.wanted[name] = nil
 		for _, it := range f.read[name] {
 			if other, taken := owner[it.identity]; taken {
-				p.problems = append(p.problems, duplicate(it, other))
+				if !bytes.Equal(texts[it.identity], it.json) { // files often repeat their namespace
+					p.problems = append(p.problems, duplicate(it, other))
+				}
 				continue
 			}
-			owner[it.identity] = name
+			owner[it.identity], texts[it.identity] = name, it.json
 			p.wanted[name] = append(p.wanted[name], it.identity)
 			p.apply = append(p.apply, it)
 		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(f.missing)) {
-		keep(name)
 	}
 	slices.SortStableFunc(p.apply, func(a, b *item) int { return rank(a.identity) - rank(b.identity) })
 	p.remove = removals(records, owner)
 	return p
 }
 
+// compareFiles puts the files of a folder before those of its subfolders, which is where people keep old versions.
+func compareFiles(a, b string) int {
+	return cmp.Or(strings.Count(a, "/")-strings.Count(b, "/"), strings.Compare(a, b))
+}
+
 func duplicate(it *item, other string) problem {
 	if other == it.file {
 		return problem{file: it.file, text: fmt.Sprintf("%s: appears twice in this file; the first one is used", it)}
 	}
-	return problem{file: it.file, text: fmt.Sprintf("%s: also appears in %s, which takes precedence because its name sorts first", it, other)}
+	return problem{file: it.file, text: fmt.Sprintf("%s: also appears in %s, which takes precedence because it comes first", it, other)}
 }
 
 // removals returns the recorded objects that are not in any file, in reverse order.
 func removals(records []*fileRecord, owner map[identity]string) (list []removal) {
 	for _, r := range slices.Backward(records) {
-		for _, id := range slices.Backward(r.objects) {
+		for _, id := range slices.Backward(r.Objects) {
 			if _, wanted := owner[id]; !wanted {
 				list = append(list, removal{id, r.file})
 			}

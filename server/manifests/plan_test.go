@@ -1,7 +1,6 @@
 package manifests
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -20,8 +19,8 @@ func id(s string) identity {
 func of(file string, ids ...string) (items []*item, rec *fileRecord) {
 	rec = &fileRecord{file: file}
 	for n, s := range ids {
-		items = append(items, &item{document: document{number: n + 1}, identity: id(s), file: file})
-		rec.objects = append(rec.objects, id(s))
+		items = append(items, &item{document: document{number: n + 1, json: []byte(file)}, identity: id(s), file: file})
+		rec.Objects = append(rec.Objects, id(s))
 	}
 	return items, rec
 }
@@ -61,20 +60,20 @@ func TestPlan(t *testing.T) {
 		{
 			"the first file by name owns an object", directory{read: map[string][]*item{"b.yaml": b, "a.yaml": a}}, []*fileRecord{recB},
 			"apply " + ns + " of a.yaml\napply " + crd + " of a.yaml\napply " + cm + " of a.yaml\napply " + other + " of b.yaml\n" +
-				"b.yaml: document 2, ConfigMap shop/a: also appears in a.yaml, which takes precedence because its name sorts first",
+				"b.yaml: document 2, ConfigMap shop/a: also appears in a.yaml, which takes precedence because it comes first",
 		},
 		{
 			"also if it is invalid", directory{read: map[string][]*item{"b.yaml": b}, held: map[string]bool{"a.yaml": true}}, []*fileRecord{recA},
 			"apply " + other + " of b.yaml\n" +
-				"b.yaml: document 2, ConfigMap shop/a: also appears in a.yaml, which takes precedence because its name sorts first",
+				"b.yaml: document 2, ConfigMap shop/a: also appears in a.yaml, which takes precedence because it comes first",
 		},
 		{
-			"but not if it is missing", directory{read: map[string][]*item{"b.yaml": b}, missing: map[string]bool{"a.yaml": true}}, []*fileRecord{recA},
-			"apply " + other + " of b.yaml\napply " + cm + " of b.yaml",
+			"but not if it was removed", directory{read: map[string][]*item{"a.yaml": nil, "b.yaml": b}}, []*fileRecord{recA},
+			"apply " + other + " of b.yaml\napply " + cm + " of b.yaml\nremove " + crd + " of a.yaml\nremove " + ns + " of a.yaml",
 		},
 		{
-			"objects of held and missing files are kept",
-			directory{held: map[string]bool{"a.yaml": true}, missing: map[string]bool{"b.yaml": true}}, []*fileRecord{recA, recB}, "",
+			"objects of held files are kept",
+			directory{held: map[string]bool{"a.yaml": true, "b.yaml": true}}, []*fileRecord{recA, recB}, "",
 		},
 		{
 			"objects in another file are kept", directory{read: map[string][]*item{"a.yaml": nil, "b.yaml": b[1:]}}, []*fileRecord{recA, recB},
@@ -103,24 +102,5 @@ func TestIdentities(t *testing.T) {
 		if got, ok := parseIdentity(s); ok {
 			t.Errorf("%q is parsed as %v", s, got)
 		}
-	}
-}
-
-func TestRecordNames(t *testing.T) {
-	for file, want := range map[string]string{
-		"web.yaml":                         "manifest-web.yaml",
-		"10-web.yml":                       "manifest-10-web.yml",
-		"My Web_App.yaml":                  "manifest-my-web-app-yaml-364f5faa",
-		"my web_app.yaml":                  "manifest-my-web-app-yaml-",
-		"größe.yaml":                       "manifest-gr--e-yaml-",
-		strings.Repeat("x", 250) + ".yaml": "manifest-" + strings.Repeat("x", 200) + "-",
-	} {
-		got := recordName(file)
-		if !strings.HasPrefix(got, want) || len(got) > 253 {
-			t.Errorf("%s is recorded as %s, want %s", file, got, want)
-		}
-	}
-	if a, b := recordName("My Web.yaml"), recordName("my web.yaml"); a == b {
-		t.Error("two files have the same record: " + fmt.Sprint(a))
 	}
 }

@@ -2,66 +2,81 @@ package manifests
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/server/manifests/fileset"
 	"skiff/server/reconcile"
 )
 
 const (
-	// ProblemsName is the ConfigMap in kube-system that exists while files cannot be applied. Its value at ProblemsKey
-	// has a line "FILE: PROBLEM" for each. Unlike events, it neither expires nor outlasts a correction.
-	ProblemsName, ProblemsKey = "skiff-manifest-problems", "problems"
-	// DirKey and ServerKey are the keys that say where the files are.
-	DirKey, ServerKey = "directory", keyServer
-	// maxLines and maxLine, in bytes, limit that value.
-	maxLines, maxLine = 100, 500
+	// problemsKey has the problems that the leader has found while it applied the files.
+	problemsKey = fileset.Prefix + "problems"
+	// problemsName is the ConfigMap in kube-system that repeats Overview.Problems while there are any, so that
+	// the dashboard can watch them. Events are about it too.
+	problemsName = "skiff-manifest-problems"
 )
 
-// summarize returns the first lasting problem of each file.
-func summarize(problems []problem) string {
-	first := map[string]string{}
+// summarize returns the first lasting problem of each file, nil if there is none.
+func summarize(problems []problem, files fileset.Files) *[]fileset.Problem {
+	first := map[string]problem{}
 	for _, p := range slices.Backward(problems) {
-		if p.file != "" && !p.transient && !p.past {
-			line := strings.Join(strings.Fields(p.file+": "+p.text), " ")
-			first[p.file] = strings.ToValidUTF8(line[:min(len(line), maxLine)], "") + "\n"
+		if p.file != "" && !p.transient {
+			first[p.file] = p
 		}
 	}
-	lines := slices.Sorted(maps.Values(first))
-	return strings.Join(lines[:min(len(lines), maxLines)], "")
-}
-
-// publishProblems updates the ConfigMap. It replaces what an earlier leader has found in its own directory.
-func (r *reconciler) publishProblems(ctx context.Context, text string) error {
-	if r.published != nil && *r.published == text {
+	var list []fileset.Problem
+	for _, name := range slices.Sorted(maps.Keys(first))[:min(len(first), fileset.MaxProblems)] {
+		f := files.Get(fileset.Manifests + name)
+		do := fmt.Sprintf("correct %s in the data directory of %s", f.Name, f.Server)
+		if !f.Stored() {
+			do = "it was removed; delete that object with kubectl"
+		}
+		list = append(list, fileset.NewProblem(fileset.Title(f.Name)+" is not applied completely", first[name].text, do))
+	}
+	if list == nil {
 		return nil
 	}
-	client := r.Client.CoreV1().ConfigMaps(metav1.NamespaceSystem)
-	want := &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Name: ProblemsName, Labels: map[string]string{labelManagedBy: "skiff"}},
-		Data:       map[string]string{ProblemsKey: text, DirKey: r.Dir, ServerKey: r.Server},
+	return &list
+}
+
+// publishProblems stores the problems of this reconcile, and updates the ConfigMap.
+func (p *syncState) publishProblems(ctx context.Context) error {
+	if err := fileset.Save(ctx, p.Set, problemsKey, summarize(p.problems, p.files)); err != nil {
+		return fmt.Errorf("store the problems of manifests: %w", err)
 	}
-	r.published = nil
-	have, err := client.Get(ctx, ProblemsName, metav1.GetOptions{})
+	all, err := p.allProblems(ctx, p.files)
+	if err != nil {
+		return err
+	}
+	text, _ := json.Marshal(all) // texts always marshal
+	client, want := p.Client.CoreV1().ConfigMaps(metav1.NamespaceSystem), problemsObject()
+	want.Data = map[string]string{"problems.json": string(text)}
+	have, err := client.Get(ctx, problemsName, metav1.GetOptions{})
 	switch {
-	case apierrors.IsNotFound(err) && text != "":
+	case apierrors.IsNotFound(err) && len(all) > 0:
 		_, err = client.Create(ctx, want, metav1.CreateOptions{})
 	case err != nil:
 		err = reconcile.IgnoreNotFound(err)
-	case text == "":
-		err = client.Delete(ctx, ProblemsName, metav1.DeleteOptions{})
+	case len(all) == 0:
+		err = client.Delete(ctx, problemsName, metav1.DeleteOptions{})
 	case !maps.Equal(have.Data, want.Data):
 		_, err = client.Update(ctx, want, metav1.UpdateOptions{})
 	}
 	if err != nil {
 		return fmt.Errorf("publish the problems of manifests: %w", err)
 	}
-	r.published = &text
 	return nil
+}
+
+func problemsObject() *corev1.ConfigMap {
+	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
+		Namespace: metav1.NamespaceSystem, Name: problemsName, Labels: map[string]string{"app.kubernetes.io/managed-by": "skiff"},
+	}}
 }

@@ -13,16 +13,15 @@ import (
 
 // problem is a problem that is reported to the user.
 type problem struct {
-	// file is the name of the file, "" if the problem affects the whole directory.
+	// file is the name of the file, "" if the problem affects all files.
 	file string
 	text string
-	// transient means that this is not an error and will resolve itself, such as a file that is
-	// being written.
+	// transient means that this is not an error and will resolve itself.
 	transient bool
 	// retry means that the problem may resolve itself without a change of the file.
 	retry bool
-	// past means that the problem happened once, and leaves nothing to correct.
-	past bool
+	// ignoredIn is the object, if it was applied without some of its fields.
+	ignoredIn identity
 	// unserved means that the kind of a document is not served.
 	unserved bool
 }
@@ -30,15 +29,14 @@ type problem struct {
 // maxProblems is the maximum number of reported problems per file.
 const maxProblems = 20
 
-// reporter reports each problem once, in the log and as an event about the file's record, even if
-// the record does not exist. A problem that recurs is reported again.
+// reporter reports each problem once, in the log and as an event. A problem that recurs is reported again.
 type reporter struct {
 	log      *slog.Logger
 	events   record.EventRecorder
 	reported map[problem]bool
 }
 
-func (r *reporter) report(problems []problem, about func(file string) *corev1.ConfigMap) {
+func (r *reporter) report(problems []problem) {
 	now := map[problem]bool{}
 	count := map[string]int{}
 	for _, p := range problems {
@@ -47,13 +45,13 @@ func (r *reporter) report(problems []problem, about func(file string) *corev1.Co
 		}
 		now[p] = true
 		if !r.reported[p] {
-			r.reportOne(p, about)
+			r.reportOne(p)
 		}
 	}
 	r.reported = now
 }
 
-func (r *reporter) reportOne(p problem, about func(file string) *corev1.ConfigMap) {
+func (r *reporter) reportOne(p problem) {
 	switch {
 	case p.transient:
 		r.log.Info("manifest "+p.text, "file", p.file)
@@ -61,7 +59,7 @@ func (r *reporter) reportOne(p problem, about func(file string) *corev1.ConfigMa
 		r.log.Warn("cannot apply manifests", "err", p.text)
 	default:
 		r.log.Warn("manifest was not applied completely", "file", p.file, "err", p.text)
-		r.events.Event(about(p.file), corev1.EventTypeWarning, "ManifestNotApplied", p.file+": "+p.text)
+		r.events.Event(problemsObject(), corev1.EventTypeWarning, "ManifestNotApplied", p.file+": "+p.text)
 	}
 }
 

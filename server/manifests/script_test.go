@@ -3,6 +3,7 @@ package manifests
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,9 +34,9 @@ import (
 	"skiff/server/admission/lifecycle"
 	"skiff/server/api"
 	"skiff/server/crd/crdtest"
-	"skiff/server/reconcile"
+	"skiff/server/manifests/fileset"
+	"skiff/server/manifests/folder"
 	"skiff/server/reconcile/controllertest"
-	"skiff/server/reconcile/events"
 	"skiff/server/registry"
 	"skiff/server/registry/builtin"
 	"skiff/server/registry/core"
@@ -45,39 +47,52 @@ import (
 // TestScripts runs each testdata/*.txtar against the real API server, in virtual time. A script is
 // the comment of the archive, with one command per line:
 //
-//	put NAME [FROM]          write a file from the archive to the directory
+//	on SERVER                choose the server that the next commands are for; at first, box
+//	put NAME [FROM]          write a file from the archive to its folder manifests
 //	remove NAME, rename NAME NAME, link TARGET NAME, mkdir NAME, grow NAME
+//	sh COMMAND               run a shell command in its data directory
 //	open NAME, close         keep a file open for writing
-//	directory gone|back      remove or restore the whole directory
-//	start [SERVER], stop     run the controller
+//	start, stop              run the server; each stop is followed by an election
+//	backup, restore          save the stored files and records, and set them back; no server may run
+//	settle                   do to the folders what a restore does
+//	cluster ID               give the cluster another identifier, and forget its files
+//	leave                    remove the server from the cluster
+//	unstore NAME             skiff manifest remove
+//	list FILE                compare the result of skiff manifest list
 //	create|patch|annotate|delete RESOURCE [NS/]NAME [JSON]    act as another client
+//	own RESOURCE NS/NAME RESOURCE NAME    make the second object the controller of the first
 //	serve KIND               serve a custom kind of example.com/v1 from now on
-//	sleep DURATION           advance virtual time; 3s is enough for everything except retries
+//	sleep DURATION           advance virtual time; 3s is enough for everything except retries and removals
 //	quiet DURATION           like sleep, but fail if anything is written or logged
 //	expect FILE RESOURCE PATH...    compare a table of the resource's objects
 //	log FILE                 compare the log since the last time
 //
-// The flag -update rewrites the files of expect and log.
+// The flag -update rewrites the files of expect, list and log.
 func TestScripts(t *testing.T) {
 	controllertest.Each(t, "testdata", func(t *testing.T, ar *txtar.Archive) {
 		synctest.Test(t, func(t *testing.T) { runScript(t, ar) })
 	})
 }
 
-// script is a test with a directory, an API server and the controller.
+// script is a test with the data directories of servers, an API server and the controller.
 type script struct {
-	t       *testing.T
-	ar      *txtar.Archive
-	dir     string
-	store   store.Store
-	api     *api.Server
-	client  kubernetes.Interface
-	dynamic dynamic.Interface
-	open    *os.File
+	*Cluster
+	t     *testing.T
+	ar    *txtar.Archive
+	root  string
+	store store.Store
+	api   *api.Server
+	open  *os.File
 
-	logged  syncBuffer
-	changed chan struct{}
-	stop    func()
+	logged syncBuffer
+	log    *slog.Logger
+	// server is the chosen one, and left one that is no member.
+	server, left, cluster string
+	// running has a function for each server that stops it, and stopLeader stops the controller.
+	running    map[string]func()
+	stopLeader func()
+	changed    atomic.Pointer[chan struct{}]
+	backup     []store.Item
 }
 
 // syncBuffer is a buffer that is safe for concurrent use.
@@ -101,20 +116,31 @@ func (b *syncBuffer) take() string {
 }
 
 func newScript(t *testing.T, ar *txtar.Archive) *script {
-	s := &script{t: t, ar: ar, dir: filepath.Join(t.TempDir(), "manifests"), store: storetest.NewMemory(t)}
+	s := &script{t: t, ar: ar, root: t.TempDir(), store: storetest.NewMemory(t), running: map[string]func(){}}
+	s.Cluster = &Cluster{Set: fileset.Set{Store: s.store}, IsServer: func(name string) bool { return name != s.left }, Sync: func(context.Context) error { return nil }}
+	s.log = slog.New(slog.NewTextHandler(&s.logged, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey {
+			return slog.Attr{}
+		}
+		return slog.String(a.Key, strings.ReplaceAll(a.Value.String(), s.root, ""))
+	}}))
+	s.changed.Store(new(make(chan struct{})))
+	if err := s.choose("box"); err != nil {
+		t.Fatal(err)
+	}
 	cfg := apiclient.InProcess(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.api.ServeHTTP(w, r) }),
 		&user.DefaultInfo{Name: "test", Groups: []string{"system:masters"}})
-	s.client, s.dynamic = kubernetes.NewForConfigOrDie(cfg), dynamic.NewForConfigOrDie(cfg)
-	namespaces := informers.New(s.client, informers.Options{}).Namespaces().Lister() // never started, so that admission asks the API server
+	s.Client, s.Dynamic = kubernetes.NewForConfigOrDie(cfg), dynamic.NewForConfigOrDie(cfg)
+	namespaces := informers.New(s.Client, informers.Options{}).Namespaces().Lister() // never started, so that admission asks the API server
 	s.api, _ = crdtest.NewServer(t, api.Config{
 		Store:     s.store,
 		Resources: builtin.Resources(builtin.Deps{Core: core.Deps{}}),
 		Admission: admission.Chain{lifecycle.New(namespaces, func(ctx context.Context, name string) (*corev1.Namespace, error) {
-			return s.client.CoreV1().Namespaces().Get(ctx, name, metav1.GetOptions{})
+			return s.Client.CoreV1().Namespaces().Get(ctx, name, metav1.GetOptions{})
 		}, clock.RealClock{})},
 	})
 	for _, ns := range []string{"default", "kube-system"} {
-		if _, err := s.client.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}, metav1.CreateOptions{}); err != nil {
+		if _, err := s.Client.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -123,14 +149,7 @@ func newScript(t *testing.T, ar *txtar.Archive) *script {
 
 func runScript(t *testing.T, ar *txtar.Archive) {
 	s := newScript(t, ar)
-	if err := os.Mkdir(s.dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if s.stop != nil {
-			s.stop()
-		}
-	}()
+	defer s.stopAll()
 	for n, line := range strings.Split(string(ar.Comment), "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "#") {
@@ -144,71 +163,15 @@ func runScript(t *testing.T, ar *txtar.Archive) {
 	}
 }
 
-// wake simulates an inotify event.
-func (s *script) wake() {
-	if s.stop != nil {
-		select {
-		case s.changed <- struct{}{}:
-		default:
-		}
-	}
-}
-
-func (s *script) start(server string) {
-	ctx, cancel := context.WithCancel(s.t.Context())
-	log := slog.New(slog.NewTextHandler(&s.logged, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-		switch a.Key {
-		case slog.TimeKey:
-			return slog.Attr{}
-		case slog.LevelKey, slog.MessageKey:
-			return a
-		}
-		return slog.String(a.Key, strings.ReplaceAll(a.Value.String(), s.dir, "DIR"))
-	}}))
-	sink := events.NewBroadcaster(s.client, clock.RealClock{}, log)
-	c := New(Config{
-		Dir: s.dir, Server: server, Client: s.client, Dynamic: s.dynamic, Events: sink.NewRecorder("manifests"),
-		Clock: clock.RealClock{}, Logger: log,
-	})
-	s.changed = make(chan struct{}, 1)
-	c.Reconciler.(*reconciler).watch = s.watch
-	ended := make(chan error)
-	go func() {
-		ended <- reconcile.Run(ctx, reconcile.Config{Logger: log}, []reconcile.Controller{c})
-	}()
-	s.stop = func() {
-		cancel()
-		if err := <-ended; err != nil {
-			s.t.Error(err)
-		}
-		sink.Close()
-		s.stop = nil
-	}
-}
-
-func (s *script) watch(ctx context.Context, dir string, changed func()) error {
-	if _, err := os.Stat(dir); err != nil {
-		return err
-	}
-	for changed(); ; {
-		select {
-		case <-s.changed:
-			changed()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
 func (s *script) command(cmd, rest string, args []string) error {
-	path := func(i int) string { return filepath.Join(s.dir, args[i]) }
+	path := func(i int) string { return s.path("manifests", args[i]) }
 	switch cmd {
 	case "put":
 		data, err := s.file(args[len(args)-1])
 		if err != nil {
 			return err
 		}
-		return os.WriteFile(path(0), data, 0o600)
+		return errors.Join(os.MkdirAll(filepath.Dir(path(0)), 0o700), os.WriteFile(path(0), data, 0o600))
 	case "remove":
 		return os.Remove(path(0))
 	case "rename":
@@ -218,25 +181,17 @@ func (s *script) command(cmd, rest string, args []string) error {
 	case "mkdir":
 		return os.Mkdir(path(0), 0o700)
 	case "grow":
-		return os.Truncate(path(0), maxFile+1)
+		return os.Truncate(path(0), folder.MaxManifest+1)
 	case "open":
 		var err error
 		s.open, err = os.OpenFile(path(0), os.O_WRONLY, 0)
 		return err
 	case "close":
 		return s.open.Close()
-	case "directory":
-		from, to := s.dir, s.dir+".gone"
-		if args[0] == "back" {
-			from, to = to, from
-		}
-		return os.Rename(from, to)
-	case "start":
-		s.start(append(args, "box")[0])
-	case "stop":
-		s.stop()
 	case "create", "patch", "annotate", "delete":
 		return s.another(cmd, args[0], args[1], strings.Join(args[2:], " "))
+	case "own":
+		return s.own(args[0], args[1], args[2], args[3])
 	case "serve":
 		return s.api.Install(customKind(args[0]))
 	case "sleep", "quiet":
@@ -250,9 +205,8 @@ func (s *script) command(cmd, rest string, args []string) error {
 	case "log":
 		return controllertest.Compare(s.ar, args[0], s.logged.take())
 	default:
-		return fmt.Errorf("unknown command")
+		return s.serverCommand(cmd, rest)
 	}
-	return nil
 }
 
 func (s *script) sleep(cmd, duration string) error {
@@ -282,9 +236,9 @@ func (s *script) another(verb, plural, key, data string) error {
 	if err != nil {
 		return err
 	}
-	objects, name := dynamic.ResourceInterface(s.dynamic.Resource(r)), key
+	objects, name := dynamic.ResourceInterface(s.Dynamic.Resource(r)), key
 	if ns, n, ok := strings.Cut(key, "/"); ok {
-		objects, name = s.dynamic.Resource(r).Namespace(ns), n
+		objects, name = s.Dynamic.Resource(r).Namespace(ns), n
 	}
 	ctx := s.t.Context()
 	switch verb {
@@ -305,8 +259,22 @@ func (s *script) another(verb, plural, key, data string) error {
 	return err
 }
 
+func (s *script) own(plural, key, ownerPlural, ownerName string) error {
+	r, err := s.resource(ownerPlural)
+	if err != nil {
+		return err
+	}
+	namespace, _, _ := strings.Cut(key, "/")
+	owner, err := s.Dynamic.Resource(r).Namespace(namespace).Get(s.t.Context(), ownerName, metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	return s.another("patch", plural, key, fmt.Sprintf(`{"metadata":{"ownerReferences":[{"apiVersion":%q,"kind":%q,"name":%q,"uid":%q,"controller":true}]}}`,
+		owner.GetAPIVersion(), owner.GetKind(), ownerName, owner.GetUID()))
+}
+
 func (s *script) resource(plural string) (schema.GroupVersionResource, error) {
-	_, lists, err := s.client.Discovery().ServerGroupsAndResources()
+	_, lists, err := s.Client.Discovery().ServerGroupsAndResources()
 	if err != nil {
 		return schema.GroupVersionResource{}, err
 	}
@@ -328,7 +296,7 @@ func (s *script) table(plural string, paths []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	list, err := s.dynamic.Resource(r).List(s.t.Context(), metav1.ListOptions{})
+	list, err := s.Dynamic.Resource(r).List(s.t.Context(), metav1.ListOptions{})
 	if err != nil {
 		return "", err
 	}

@@ -150,13 +150,14 @@ var rules = []rule{
 	{"server/networkpolicyfeed", nil, "the feed reads the cluster through informers, and knows nothing of how nodes enforce policies"},
 	{"server/imagerelay", []string{"internal/nodeutil"}, "the relay decides which node gets an image, and does not interpret its content"},
 	{"server/volumeadmin", []string{"server/adminapi", "internal/nodeutil"}, "volumes are listed and brought back through the API, and that of the nodes"},
-	{"server/staticfiles", nil, "files are served, whatever they contain"},
 	{"server/tunnel", []string{"internal/tunnelproto"}, "a tunnel identifies nodes by name, and does not interpret the data"},
 	{"server/peertls", []string{"internal/pki"}, "servers identify one another by their certificates"},
 	{"server/reconcile", append([]string{"server/reconcile/..."}, access...), "the engine accesses the cluster only through the API"},
 	{"server/controllers", append([]string{"server/reconcile/...", "server/controllers/...", "server/externalhttp", "server/join", "server/policyexpression", "server/quota", "proxy/service"}, access...),
 		"a controller accesses the cluster only through the API, so that it can run on any server"},
-	{"server/manifests", append([]string{"server/reconcile/..."}, access...), "manifests are only applied through the API, like by a user"},
+	{"server/manifests", append([]string{"server/adminapi", "server/manifests/...", "server/reconcile/..."}, access...), "manifests are only applied through the API, like by a user"},
+	{"server/manifests/fileset", []string{"store"}, "the files are in the store, outside of the API, so that only administrators can write them"},
+	{"server/manifests/folder", []string{"server/manifests/fileset", "store"}, "a server compares files, and does not apply them"},
 
 	{"test", []string{"store/...", "server/...", "agent/...", "runtime/...", "proxy/...", "scheduler/...", "internal/...", "test/..."}, "tests may import everything"},
 }

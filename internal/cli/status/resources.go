@@ -3,7 +3,6 @@ package status
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -56,20 +55,15 @@ func charts(ctx context.Context, o *Options, _ *Report) (list []Problem) {
 }
 
 func manifestFiles(ctx context.Context, o *Options, _ *Report) (list []Problem) {
-	var found struct{ Data map[string]string }
-	err := get(ctx, o.Client, "/api/v1/namespaces/kube-system/configmaps/"+manifests.ProblemsName, &found)
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
-	if err != nil {
+	var found manifests.Overview
+	if err := get(ctx, o.Client, manifests.Path, &found); err != nil && !apierrors.IsNotFound(err) { // an earlier version answers
 		return unknown("problems of manifests", err)
 	}
-	for line := range strings.Lines(found.Data[manifests.ProblemsKey]) {
-		file, why, _ := strings.Cut(line, ": ")
-		list = append(list, Problem{
-			fmt.Sprintf("the manifest %s is not applied completely%s", file, o.quote(why)),
-			fmt.Sprintf("see %s/%s on %s", found.Data[manifests.DirKey], file, found.Data[manifests.ServerKey]),
-		})
+	for _, p := range found.Problems {
+		if p.Detail != "" {
+			p.What += o.quote(p.Detail)
+		}
+		list = append(list, Problem{p.What, p.Do})
 	}
 	return list
 }

@@ -7,14 +7,17 @@ import (
 
 func TestResources(t *testing.T) {
 	o := &Options{Client: api(t, map[string]any{
-		"/api/v1/namespaces/kube-system/configmaps/skiff-manifest-problems": `{"data": {"server": "one", "directory": "/data/manifests", "problems": "web.yaml: document 2: has no kind\n"}}`,
+		"/skiff/v1/manifests": `{"problems": [
+			{"what": "the manifest web.yaml cannot be applied", "detail": "document 2: has no kind", "do": "correct it"},
+			{"what": "two has a stale copy", "do": "delete it"}]}`,
 		"/apis/helm.cattle.io/v1/helmcharts": `{"items": [
 			{"metadata": {"namespace": "a", "name": "good"}, "status": {"conditions": [{"type": "Failed", "status": "False"}]}},
 			{"metadata": {"namespace": "a", "name": "bad"}, "status": {"conditions": [{"type": "Failed", "status": "True", "message": "no archive"}]}}]}`,
 		"/apis/upgrade.skiff.io/v1/upgrades": `{"items": [{"status": {"phase": "Complete"}}, {"status": {"phase": "Blocked", "message": "two is down"}}]}`,
 	})}
 	want := []Problem{
-		{"the manifest web.yaml is not applied completely: document 2: has no kind", "see /data/manifests/web.yaml on one"},
+		{"the manifest web.yaml cannot be applied: document 2: has no kind", "correct it"},
+		{"two has a stale copy", "delete it"},
 		{"the Helm chart a/bad has failed: no archive", "skiff kubectl describe helmchart bad --namespace a"},
 		{"the upgrade is blocked: two is down", "`skiff upgrade` shows the details"},
 	}

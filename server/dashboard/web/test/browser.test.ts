@@ -214,6 +214,8 @@ describe("the dashboard", () => {
     await page.getByText("typo.yaml cannot").waitFor({ state: "detached" });
     await page.locator(".finding").getByRole("link", { name: "shop" }).click();
     await page.getByRole("heading", { name: "shop" }).waitFor();
+    await page.getByRole("link", { name: "YAML" }).click();
+    await see("This object comes from the manifest shop.yaml.");
     await press("Sign out");
   });
 

@@ -172,14 +172,28 @@ export function brokenIngresses(ingresses: Obj[], services: Obj[]): Problem[] {
   });
 }
 
-/** Finds the ConfigMap in which the leader lists the files that it cannot apply. */
+/** Finds the ConfigMap in which the leader lists the problems of manifests and their copies. */
 export const manifestQuery = { namespace: "kube-system", fieldSelector: "metadata.name=skiff-manifest-problems" };
+
+/** Anybody who may write the ConfigMap can put something else there. */
+function problemsIn(json: string): { what: string; detail?: string; do: string }[] {
+  try {
+    return JSON.parse(json).filter((p: any) => [p.what, p.do, p.detail ?? ""].every((text) => typeof text === "string"));
+  } catch {
+    return [];
+  }
+}
+
+/** Names of servers keep their case. */
+const sentence = (text: string) =>
+  text.replaceAll("`", "").replace(/^(the|on|correct|mount|make|upgrade|it) /, (word) => word[0].toUpperCase() + word.slice(1)) + ".";
 
 export function brokenManifests(configMaps: Obj[]): Problem[] {
   return configMaps.flatMap(({ data, metadata: { name, namespace } }) =>
-    [...String(data?.problems).matchAll(/^(.*?): (.*)$/gm)].map(([, file, detail]): Problem => ({
-      tone: "bad",
-      ...t.problems.manifest(file, data.directory, data.server),
+    problemsIn(data?.["problems.json"]).map(({ what, detail, do: advice }): Problem => ({
+      tone: detail ? "bad" : "warn",
+      what: sentence(what),
+      advice: sentence(advice),
       detail,
       about: { apiVersion: "v1", kind: "ConfigMap", name, namespace },
     })),

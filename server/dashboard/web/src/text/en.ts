@@ -158,8 +158,6 @@ export const en = {
     chartFailed: problem("The Helm chart has failed.", "Correct it or its values; Skiff then tries again."),
     upgradeFailed: problem("The upgrade has failed.", "Run skiff upgrade on a server for the details."),
     upgradeBlocked: problem("The upgrade is waiting for a node.", "It continues by itself when it can."),
-    manifest: (file: string, directory: string, server: string) =>
-      problem(`The manifest ${file} cannot be applied.`, `It is in ${directory} on ${server}.`),
     nodeSilent: problem("The node has stopped reporting.", "Check its power and its network, and run skiff status on it."),
     nodeNotReady: problem("The node cannot run pods.", "Run skiff status on it."),
     MemoryPressure: problem("The node is running out of memory, and evicts pods.", "Set limits, or move some pods elsewhere."),
@@ -301,6 +299,10 @@ export const en = {
     deleted: "This object has been deleted. Copy your text to Create to make it again.",
     unknownKind: (kind: string, version: string) =>
       `The server has no ${kind} in ${version}. Check the spelling, or create its definition first.`,
+    fromFile: (file: string) =>
+      `This object comes from the manifest ${file}. Skiff will overwrite changes of the fields that the file sets, and create the object again if it is deleted. Change the file instead.`,
+    fromChart: (release: string) =>
+      `This object belongs to the Helm release ${release}. Its next upgrade will overwrite changes of the fields that the chart sets. Change the chart's values instead.`,
     merged: "This object has been changed while you were editing it. Those changes are kept; below is what yours add.",
     conflict: (fields: string) =>
       `While you were editing, somebody else has also changed ${fields}. Apply replaces their value with yours, as shown below.`,

@@ -4,6 +4,7 @@ import type { Obj, Resource } from "../api/types";
 import { listHref } from "../route";
 import { t } from "../text";
 import { Action } from "../ui/dialog";
+import { Overwritten } from "./source";
 
 /** The buttons of an object. */
 export function Actions({ resource, object }: { resource: Resource; object: Obj }) {
@@ -15,7 +16,9 @@ export function Actions({ resource, object }: { resource: Resource; object: Obj 
       {...texts[object.spec?.[field] ? 1 : 0]}
       access={access}
       run={() => change(resource, object, { [field]: !object.spec?.[field] })}
-    />
+    >
+      <Overwritten object={object} />
+    </Action>
   );
   return (
     <>
@@ -26,6 +29,7 @@ export function Actions({ resource, object }: { resource: Resource; object: Obj 
           access={{ ...access, subresource: "scale" }}
           run={(form) => scale(resource, object, Number(form.get("replicas")))}
         >
+          <Overwritten object={object} />
           <label class="field">
             {t.actions.replicas}
             <input name="replicas" type="number" min={0} required defaultValue={object.spec.replicas} />
@@ -56,7 +60,9 @@ export function Actions({ resource, object }: { resource: Resource; object: Obj 
         question={t.actions.askDelete(resource.kind, name)}
         access={{ ...access, verb: "delete" }}
         run={() => remove(resource, object).then(() => location.assign(listHref(resource)))}
-      />
+      >
+        <Overwritten object={object} />
+      </Action>
     </>
   );
 }

@@ -14,6 +14,7 @@ import { createEditor, describe } from "../ui/code";
 import { announce, Dialog, useTask } from "../ui/dialog";
 import { Diff } from "../ui/diff";
 import { Card, Heading, Notice } from "../ui/parts";
+import { Overwritten } from "./source";
 
 export function Create() {
   const example = `# ${t.editor.example}\n`;
@@ -116,6 +117,7 @@ function Editor({ id, base, initial, readOnly = false, plan, done }: Props) {
         </button>
         <span class="muted">{readOnly ? t.editor.readOnly : edited && t.editor.draft}</span>
       </div>
+      {base && !readOnly && !planned && <Overwritten object={base} />}
       {task.error && !planned && <Notice tone="bad">{task.error}</Notice>}
       <div class="editor">
         <div class="card code" ref={pane} />
@@ -138,6 +140,7 @@ function Editor({ id, base, initial, readOnly = false, plan, done }: Props) {
         <Dialog title={t.editor.review} close={() => setPlanned(undefined)}>
           <div class="stack">
             {task.error && <Notice tone="bad">{task.error}</Notice>}
+            {base && <Overwritten object={base} />}
             {planned.merged && (
               <Notice tone="warn">
                 {planned.conflicts?.length ? t.editor.conflict(planned.conflicts.join(", ")) : t.editor.merged}

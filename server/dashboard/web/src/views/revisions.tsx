@@ -8,6 +8,7 @@ import { t } from "../text";
 import { Action } from "../ui/dialog";
 import { Diff } from "../ui/diff";
 import { Age, Badge, Card, Nothing } from "../ui/parts";
+import { Overwritten } from "./source";
 
 /** Returns the number and the pod template in a ReplicaSet or a ControllerRevision. */
 function revisionOf(o: Obj) {
@@ -61,6 +62,7 @@ export function Revisions({ resource, object }: { resource: Resource; object: Ob
                 access={{ verb: "patch", resource, namespace, name }}
                 run={() => rollBack(resource, object, r.template)}
               >
+                <Overwritten object={object} />
                 <Diff lines={diff(text(object.spec.template), text(r.template))} />
               </Action>
             )}
