@@ -25,7 +25,7 @@ const (
 )
 
 // maxLastApplied is the maximum size of a decompressed configuration.
-const maxLastApplied = folder.MaxManifest
+const maxLastApplied = folder.MaxFile
 
 // annotationSpace returns the space that is available for the last applied configuration.
 func annotationSpace(sets ...map[string]string) int {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -24,7 +25,7 @@ const (
 )
 
 // summarize returns the first lasting problem of each file, nil if there is none.
-func summarize(problems []problem, files fileset.Files) *[]fileset.Problem {
+func summarize(problems []problem, files fileset.Files, reports map[string]fileset.Report) *[]fileset.Problem {
 	first := map[string]problem{}
 	for _, p := range slices.Backward(problems) {
 		if p.file != "" && !p.transient {
@@ -34,7 +35,7 @@ func summarize(problems []problem, files fileset.Files) *[]fileset.Problem {
 	var list []fileset.Problem
 	for _, name := range slices.Sorted(maps.Keys(first))[:min(len(first), fileset.MaxProblems)] {
 		f := files.Get(fileset.Manifests + name)
-		do := fmt.Sprintf("correct %s in the data directory of %s", f.Name, f.Server)
+		do := fmt.Sprintf("correct %s on %s, or on another server", filepath.Join(reports[f.Server].DataDir, f.Name), f.Server)
 		if !f.Stored() {
 			do = "it was removed; delete that object with kubectl"
 		}
@@ -48,7 +49,11 @@ func summarize(problems []problem, files fileset.Files) *[]fileset.Problem {
 
 // publishProblems stores the problems of this reconcile, and updates the ConfigMap.
 func (p *syncState) publishProblems(ctx context.Context) error {
-	if err := fileset.Save(ctx, p.Set, problemsKey, summarize(p.problems, p.files)); err != nil {
+	reports, err := p.Set.Reports(ctx)
+	if err != nil {
+		return err
+	}
+	if err := fileset.Save(ctx, p.Set, problemsKey, summarize(p.problems, p.files, reports)); err != nil {
 		return fmt.Errorf("store the problems of manifests: %w", err)
 	}
 	all, err := p.allProblems(ctx, p.files)

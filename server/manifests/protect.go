@@ -13,10 +13,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"skiff/internal/helmchart"
 )
 
 // annotationPrune allows ("true") or forbids ("false") that an object is deleted when it is in no file any more.
-const annotationPrune = "skiff/prune"
+const annotationPrune = helmchart.PruneAnnotation
 
 var (
 	claimKind     = schema.GroupKind{Kind: "PersistentVolumeClaim"}

@@ -160,6 +160,7 @@ func runScript(t *testing.T, ar *txtar.Archive) {
 			t.Fatalf("line %d: %s: %v\nlog:\n%s", n+1, line, err, s.logged.take())
 		}
 		s.wake()
+		synctest.Wait()
 	}
 }
 
@@ -181,7 +182,7 @@ func (s *script) command(cmd, rest string, args []string) error {
 	case "mkdir":
 		return os.Mkdir(path(0), 0o700)
 	case "grow":
-		return os.Truncate(path(0), folder.MaxManifest+1)
+		return os.Truncate(path(0), folder.MaxFile+1)
 	case "open":
 		var err error
 		s.open, err = os.OpenFile(path(0), os.O_WRONLY, 0)

@@ -38,7 +38,8 @@ func TestManifestsDir(t *testing.T) {
 	write(t, broken, "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: mended, namespace: default}\n")
 	h.Start()
 	h.Kubectl("wait", "--for=create", "configmap/mended", "--timeout=60s")
-	h.Kubectl("wait", "--for=delete", "namespace/shop", "--timeout=60s")
+	h.Kubectl("wait", "--for=delete", "deployment/web", "--namespace=shop", "--timeout=60s")
+	awaitOutput(t, h, "Namespace shop", "manifest", "list")
 }
 
 const webManifest = `

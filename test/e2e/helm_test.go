@@ -160,6 +160,7 @@ func testChartLife(c charts, file string) {
 	if err := os.Remove(file); err != nil {
 		c.t.Fatal(err)
 	}
+	c.Skiff("manifest", "remove", filepath.Base(file)) // an empty folder removes nothing
 	c.Kubectl("wait", "--for=delete", "helmchart/"+c.name, "--timeout=60s")
 	if left := c.Kubectl("get", "secrets,configmaps", "-n", c.name, "-o", "name"); left != "configmap/kube-root-ca.crt\n" {
 		c.t.Errorf("left: %s", left)

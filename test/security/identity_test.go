@@ -62,6 +62,9 @@ func TestServerTokens(t *testing.T) {
 		{http.MethodPost, "/skiff/v1/server-tokens/", "{}"},
 		{http.MethodPost, "/skiff/v1/authorities", "{}"},
 		{http.MethodPost, "/skiff/v1/backup", "{}"},
+		{http.MethodGet, "/skiff/v1/manifests", ""},
+		{http.MethodPost, "/skiff/v1/manifests?name=a.yaml", ""},
+		{http.MethodDelete, "/skiff/v1/manifests?name=a.yaml", ""},
 		// These objects determine the identities of nodes and of their clients.
 		{http.MethodPatch, "/api/v1/namespaces/kube-system/configmaps/skiff-cluster", `{"data":{"client-ca":"mine"}}`},
 		{http.MethodDelete, "/api/v1/namespaces/kube-system/configmaps/skiff-cluster", ""},

@@ -18,6 +18,13 @@ type change struct {
 	dropped []string
 }
 
+func (c change) order() int {
+	if !isManifest(c.name) {
+		return -1
+	}
+	return len(c.dropped)
+}
+
 // inspect returns nil if it rejects the file.
 func (p *pass) inspect(ctx context.Context, name string) (*change, error) {
 	if !isManifest(name) {
@@ -57,7 +64,7 @@ func (p *pass) read(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, MaxManifest))
+	return io.ReadAll(io.LimitReader(f, MaxFile))
 }
 
 // storedObjects returns the names of the objects in the cluster's version of a manifest.

@@ -53,7 +53,11 @@ func (p *pass) handleGone(ctx context.Context, name string) error {
 	left := goneAfter - time.Since(p.lostAt)
 	switch to, moved := p.moved[name]; {
 	case !file.Stored() || was.Sum != file.Sum || file.Copies[server] == "":
-		if file.Stored() && file.Copies[server] != "" {
+		stale := file.Stored() && file.Copies[server] != ""
+		if err := p.cfg.Set.SetCopy(ctx, file, server, ""); err != nil {
+			return err
+		}
+		if stale {
 			p.cfg.Logger.Info("a stale copy was removed, the file stays in the cluster", "file", name)
 		}
 		// If it comes back at once, it is still the same copy.
@@ -62,7 +66,7 @@ func (p *pass) handleGone(ctx context.Context, name string) error {
 		} else {
 			p.forget(name)
 		}
-		return p.cfg.Set.SetCopy(ctx, file, server, "")
+		return nil
 	case moved && (intact || isManifest(name)) && p.files.Get(to).Sum == was.Sum:
 	case was.Missing || !intact || p.scan.emptied(name):
 		if !was.Missing {

@@ -41,8 +41,9 @@ func (p *pass) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	// An object that moves between files is in the new one before it leaves the old one.
-	slices.SortStableFunc(changes, func(a, b change) int { return len(a.dropped) - len(b.dropped) })
+	// An archive is there before the manifest that names it, and an object that moves between files is in the
+	// new one before it leaves the old one.
+	slices.SortStableFunc(changes, func(a, b change) int { return a.order() - b.order() })
 	for _, c := range changes {
 		if err := p.store(ctx, c); err != nil {
 			return err

@@ -23,11 +23,9 @@ import (
 )
 
 const (
-	// MaxManifest is the maximum size of a manifest. The largest known ones, operators with all of their
-	// custom resource definitions, have a quarter of it.
-	MaxManifest = 16 << 20
-	// maxArchive is the size that Helm accepts for an unpacked chart.
-	maxArchive = 100 << 20
+	// MaxFile is the maximum size of a file, which is also Helm's limit for archives. The largest known
+	// manifests, operators with all of their custom resource definitions, have a quarter of it.
+	MaxFile = 16 << 20
 	// maxEntries limits a scan, because a link may lead anywhere.
 	maxEntries = 20_000
 	// beingWritten is the problem of a file that a process has open for writing.
@@ -175,7 +173,7 @@ func hasManifestExtension(name string) bool {
 }
 
 func (s *scan) addFile(name string, last localFile) {
-	f, err := readFile(s.path(name), isManifest(name), last)
+	f, err := readFile(s.path(name), last)
 	if !utf8.ValidString(name) {
 		err = errors.New("has a name that is not valid UTF-8")
 	}
@@ -212,18 +210,14 @@ func stat(path string) (localFile, error) {
 	return localFile{size: st.Size, written: stamp{st.Ino, st.Mtim}, modified: st.Ctim}, nil
 }
 
-func readFile(path string, manifest bool, last localFile) (localFile, error) {
+func readFile(path string, last localFile) (localFile, error) {
 	before, err := stat(path)
-	limit := int64(maxArchive)
-	if manifest {
-		limit = MaxManifest
-	}
 	sum := last.sum
 	switch last.sum = ""; {
 	case err != nil:
 		return before, err
-	case before.size > limit:
-		return before, fmt.Errorf("is larger than %d MiB; split it", limit>>20)
+	case before.size > MaxFile:
+		return before, fmt.Errorf("is larger than %d MiB; split it", MaxFile>>20)
 	case before == last:
 		before.sum = sum
 		return before, nil
@@ -237,7 +231,7 @@ func readFile(path string, manifest bool, last localFile) (localFile, error) {
 		return before, errors.New(beingWritten)
 	}
 	hash := sha256.New()
-	if _, err := io.Copy(hash, io.LimitReader(f, limit)); err != nil {
+	if _, err := io.Copy(hash, io.LimitReader(f, MaxFile)); err != nil {
 		return before, err
 	}
 	if after, _ := stat(path); after != before || dirwatch.BeingWritten(f) {
