@@ -39,7 +39,7 @@ func (s *script) serverCommand(cmd, arg string) error {
 	case "leave":
 		s.left = s.server
 	case "settle":
-		return folder.Settle(s.path())
+		return folder.MarkUntouched(s.path())
 	case "backup":
 		list, err := s.store.List(s.t.Context(), fileset.Prefix, store.ListOptions{})
 		s.backup = list.Items

@@ -13,7 +13,7 @@ import (
 // memory is what a server saw in its folders last time. It is on the server's disk, with the files,
 // because a restore sets the store back, and would make each newer file look like a change.
 type memory struct {
-	// Owner names the cluster and the server. The memory of another one says nothing. It is "" after Settle.
+	// Owner names the cluster and the server. The memory of another one says nothing. It is "" after MarkUntouched.
 	Owner string           `json:"owner"`
 	Files map[string]seen  `json:"files"`
 	Dirs  map[string]dirID `json:"dirs"`
@@ -36,9 +36,9 @@ func newMemory(s *scan, found bool) memory {
 	return m
 }
 
-// Settle makes everything in the folders of a stopped server count as untouched, so that its next start
+// MarkUntouched makes everything in the folders of a stopped server count as untouched, so that its next start
 // does not change the cluster's files. A restore calls it.
-func Settle(dataDir string) error {
+func MarkUntouched(dataDir string) error {
 	m := newMemory(scanFolders(dataDir, nil), false)
 	return m.save(dataDir)
 }
