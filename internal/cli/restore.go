@@ -18,6 +18,7 @@ import (
 	"skiff/internal/hostnet"
 	"skiff/internal/pki"
 	"skiff/server/backup"
+	"skiff/server/manifests/folder"
 	"skiff/store/etcd"
 )
 
@@ -152,6 +153,9 @@ func (r *restore) restoreFiles(d *datadir.Dir, aside string) (err error) {
 	r.leftIn = filepath.Join(cmp.Or(aside, filepath.Join(r.dir, datadir.ReplacedDir, time.Now().UTC().Format(datadir.ReplacedName))), "from-backup")
 	own := r.node == r.contents.Header.Node
 	if r.left, err = backup.RestoreUserFiles(r.dir, r.leftIn, r.contents.Files, own); err != nil {
+		return err
+	}
+	if err := folder.MarkUntouched(r.dir); err != nil {
 		return err
 	}
 	text, ok := r.contents.Files[backup.ConfigName]

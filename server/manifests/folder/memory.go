@@ -31,7 +31,8 @@ type seen struct {
 func newMemory(s *scan, found bool) memory {
 	m := memory{Files: map[string]seen{}, Dirs: s.dirs}
 	for name, f := range s.files {
-		m.Files[name] = seen{Sum: f.sum, Found: found || f.sum == ""}
+		// A further archive changes no object, and the backups of earlier versions have none.
+		m.Files[name] = seen{Sum: f.sum, Found: found || f.sum == "" || !isManifest(name)}
 	}
 	return m
 }
