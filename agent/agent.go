@@ -46,8 +46,8 @@ type Agent struct {
 	readyNode atomic.Pointer[node.Node]
 }
 
-// errNewNetworks is the cause with which a node is stopped to be created again.
-var errNewNetworks = errors.New("the cluster's networks have changed")
+// errRestart is the cause with which a node is stopped to be created again.
+var errRestart = errors.New("the cluster has changed")
 
 // New returns an agent; Run starts it.
 func New(cfg Config, observer Observer) *Agent { return &Agent{cfg: cfg, observer: observer} }
@@ -90,9 +90,13 @@ func (a *Agent) Run(ctx context.Context) error {
 	for {
 		nodeCtx, cancel := context.WithCancelCause(ctx)
 		a.restart = cancel
+		a.identity.OnNewStore(func() {
+			slog.Info("the cluster was recovered or restored, restarting the node; containers keep running")
+			cancel(errRestart)
+		})
 		err := a.runNode(nodeCtx, dir)
 		cancel(nil)
-		if err != nil || ctx.Err() != nil || !errors.Is(context.Cause(nodeCtx), errNewNetworks) {
+		if err != nil || ctx.Err() != nil || !errors.Is(context.Cause(nodeCtx), errRestart) {
 			return err
 		}
 		a.info = a.identity.Info()
@@ -189,7 +193,7 @@ func (a *Agent) work(ctx context.Context) error {
 	group.Go(func() error { return a.node.Run(ctx, a.runtime, a.ready) })
 	group.Go(func() error {
 		<-ctx.Done()
-		if !errors.Is(context.Cause(ctx), errNewNetworks) {
+		if !errors.Is(context.Cause(ctx), errRestart) {
 			a.observer.Stopping()
 		}
 		return nil
@@ -240,5 +244,5 @@ func (a *Agent) clusterChanged(now clusterinfo.Info) {
 		return
 	}
 	slog.Info("the cluster's networks or domain have changed, restarting the node", "cluster-cidr", now.ClusterCIDRs, "service-cidr", now.ServiceCIDRs)
-	a.restart(errNewNetworks)
+	a.restart(errRestart)
 }

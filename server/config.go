@@ -62,6 +62,8 @@ type Config struct {
 	// Recover makes this server the only member of its cluster, after the others were lost for
 	// good.
 	Recover bool
+	// InsteadOf overrules refusals of Recover, see cluster.Recover.
+	InsteadOf []string
 
 	// Datastore configures an external etcd. Without endpoints, the embedded store is used.
 	Datastore etcd.Options
@@ -154,6 +156,9 @@ func (c *Config) Validate() error {
 	}
 	if !c.BindAddress.IsValid() {
 		c.BindAddress = netip.IPv4Unspecified()
+	}
+	if len(c.InsteadOf) > 0 && !c.Recover {
+		bad("instead-of: it only applies to a recovery, add --recover")
 	}
 	if c.Witness && c.Recover {
 		bad("recover: a witness cannot recover a cluster, use --recover on the server with the most recent data")

@@ -232,7 +232,9 @@ func (cp *controlPlane) makeAPI() error {
 	}
 	cp.crds = cp.customResources()
 	cp.policyFeed = cp.networkPolicyFeed()
+	branch, _ := cp.state.store.(api.Branch) // nil with etcd
 	cp.api, err = api.New(api.Config{
+		Branch:        branch,
 		Store:         cp.state.keys.Store(),
 		Installer:     cp.crds,
 		Resources:     cp.resources(rights),

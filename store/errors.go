@@ -1,8 +1,10 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 )
 
 var (
@@ -30,12 +32,17 @@ var (
 type QuorumError struct {
 	// Reachable is how many of the cluster's Servers can be reached, including this one.
 	Reachable, Servers int
+	// LeftBehind reports whether other servers are known to have gone on without this one.
+	LeftBehind bool
 }
 
 func (e *QuorumError) Error() string {
 	text := fmt.Sprintf("no leader: %d of %d servers can be reached", e.Reachable, e.Servers)
 	if e.Majority() {
 		return text
+	}
+	if e.LeftBehind {
+		return text + ", and others have gone on without this one: " + RejoinAdvice("")
 	}
 	return text + "; start the others or, if they are lost for good, restart the remaining one with `skiff server --recover`"
 }
@@ -45,6 +52,41 @@ func (e *QuorumError) Majority() bool { return 2*e.Reachable > e.Servers }
 
 // Unwrap returns ErrUnavailable.
 func (e *QuorumError) Unwrap() error { return ErrUnavailable }
+
+// SupersededError reports that a recovery or restore has split the cluster, and that this server's
+// half has given way to the other one. Nothing was changed. It wraps ErrUnavailable.
+type SupersededError struct {
+	// By names the other half, and Servers are the addresses of its servers, host:port.
+	By      string
+	Servers []string
+}
+
+func (e *SupersededError) Error() string {
+	return "this server takes no writes: " + e.Cause() + "; " + e.Advice()
+}
+
+// Cause says what has happened.
+func (e *SupersededError) Cause() string {
+	return "after a recovery or restore, another half of the cluster goes on at " + strings.Join(e.Servers, ", ")
+}
+
+// Advice says how to continue with either half.
+func (e *SupersededError) Advice() string {
+	address := ""
+	if len(e.Servers) > 0 {
+		address = e.Servers[0]
+	}
+	return fmt.Sprintf("%s; to continue with this server's state instead, stop it and run `skiff server --recover --instead-of %s`", RejoinAdvice(address), e.By)
+}
+
+// Unwrap returns ErrUnavailable.
+func (e *SupersededError) Unwrap() error { return ErrUnavailable }
+
+// RejoinAdvice says how a server joins the cluster at address, host:port, again. The address may be
+// "" if it is not known.
+func RejoinAdvice(address string) string {
+	return fmt.Sprintf("run `skiff rejoin server --server https://%s --token TOKEN` here, with a token from `skiff token create --role server` there, which keeps volumes and running pods", cmp.Or(address, "HOST:6443"))
+}
 
 // ConflictError reports that the expected revision of an operation did not match.
 type ConflictError struct {

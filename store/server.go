@@ -17,6 +17,10 @@ type Server struct {
 	Witness bool `json:"witness,omitempty"`
 	// Reachable reports whether it could be reached.
 	Reachable bool `json:"answers"`
+	// Foreign reports whether it was recovered or restored, and so belongs to another half of the cluster.
+	Foreign bool `json:"foreign,omitempty"`
+	// Superseded is the text of its SupersededError. It is only known of the server that was asked.
+	Superseded string `json:"superseded,omitempty"`
 	// LastSeen is when the leader last heard from it, zero if it has not since its election.
 	LastSeen time.Time `json:"seen,omitzero"`
 	// Behind is how many of the leader's log entries it has yet to apply, 0 if unknown.

@@ -55,6 +55,7 @@ type serverTransport struct {
 	// connectedTo is the current server. switchTimer switches to a better one.
 	connectedTo string
 	switchTimer *time.Timer
+	halves      halves
 
 	current atomic.Pointer[http.Transport]
 }
@@ -103,11 +104,17 @@ func (l *serverTransport) newTransport() *http.Transport {
 
 // RoundTrip implements http.RoundTripper.
 func (l *serverTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := l.current.Load().RoundTrip(r)
-	if err == nil {
-		l.clock.observe(resp.Header)
+	t := l.current.Load()
+	resp, err := t.RoundTrip(r)
+	if err != nil {
+		return nil, err
 	}
-	return resp, err
+	if err := l.observeHalf(t, resp.StatusCode, resp.Header); err != nil {
+		_ = resp.Body.Close() // nothing was read
+		return nil, err
+	}
+	l.clock.observe(resp.Header)
+	return resp, nil
 }
 
 // setServers replaces the list of servers. If one of them is better than the current one, for
@@ -117,6 +124,8 @@ func (l *serverTransport) setServers(servers []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.servers = slices.Clone(servers)
+	// The list is from a half that takes writes, and has the servers that have rejoined it.
+	l.halves.referrals, l.halves.avoided = nil, nil
 	l.scheduleSwitch(0)
 }
 
@@ -145,7 +154,7 @@ func (l *serverTransport) order() []string {
 	if !slices.Contains(list, l.configured) {
 		list = append(list, l.configured)
 	}
-	return list
+	return l.halves.prefer(list)
 }
 
 func (l *serverTransport) orderedServers() []string {

@@ -219,6 +219,7 @@ func serverFlags() []cli.Flag {
 		serverFlag("server of the cluster to join, https://HOST:6443 (default: start a new cluster)"),
 		&cli.BoolFlag{Name: "witness", Usage: "only store state and vote, so that one of two other servers may fail", EnvVars: env("witness")},
 		&cli.BoolFlag{Name: "recover", Usage: "continue as the only server, after all others are permanently lost", EnvVars: env("recover")},
+		listFlag("instead-of", "with --recover: the other half of the cluster that gives way to this server, as a refusal names it"),
 		listFlag("datastore-endpoint", "member of the etcd cluster that keeps the state, https://HOST:2379 (default: the embedded store)"),
 		stringFlag("datastore-cafile", "", "file with the CA that verifies etcd (default: the system's CAs)"),
 		stringFlag("datastore-certfile", "", "file with the client certificate for etcd"),

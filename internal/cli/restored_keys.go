@@ -24,7 +24,7 @@ var restoredKeys = map[string]restoring{
 	"node-ip": ownAddress, "bind-address": ownAddress, "advertise-address": ownAddress, "node-api-address": ownAddress,
 
 	// The token stays if there is no server: then it is what agents join with.
-	"server": joinOnce, "witness": joinOnce, "recover": joinOnce, "token": keep, "token-file": boxFile,
+	"server": joinOnce, "witness": joinOnce, "recover": joinOnce, "instead-of": joinOnce, "token": keep, "token-file": boxFile,
 
 	"datastore-endpoint": otherStore, "datastore-cafile": otherStore, "datastore-certfile": otherStore, "datastore-keyfile": otherStore,
 

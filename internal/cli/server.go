@@ -146,6 +146,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 		WriteKubeconfig: c.String(flagWriteKubeconfig),
 		Witness:         c.Bool("witness"),
 		Recover:         c.Bool("recover"),
+		InsteadOf:       c.StringSlice("instead-of"),
 		ConfigFile:      c.String(flagConfig),
 		Backup:          p.backup(),
 		Audit:           p.audit(),

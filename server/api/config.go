@@ -21,6 +21,8 @@ import (
 type Config struct {
 	Store     store.Store
 	Resources []*registry.Resource
+	// Branch is nil for a store that cannot be split.
+	Branch Branch
 	// Installer installs further resources while the server runs. It may be nil.
 	Installer Installer
 	// Authenticator identifies the user of a request. It is not called for requests with a user in

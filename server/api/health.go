@@ -42,6 +42,10 @@ func (s *Server) checks(endpoint string) []Check {
 			checks = append(checks, c)
 		}
 	}
+	if err := s.superseded(); err != nil && endpoint == "readyz" {
+		// Load balancers must use the other half. Anybody may read this, so it has no addresses.
+		checks = append(checks, Check{Name: "superseded", Run: func(context.Context) error { return errors.New("this server takes no writes") }})
+	}
 	if endpoint == "readyz" {
 		checks = append(checks, Check{Name: "shutdown", Run: func(context.Context) error {
 			if s.draining.Load() {

@@ -141,6 +141,9 @@ func (s *Server) chain(c *call) error {
 	if err := c.refuseOtherSites(); err != nil {
 		return err
 	}
+	if err := c.announceBranch(); err != nil {
+		return err
+	}
 	c.confineForeignContent()
 	c.spreadClients()
 	cancel, err := c.setDeadline()

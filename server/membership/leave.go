@@ -90,6 +90,9 @@ const queryTimeout = 5 * time.Second
 
 // Place finds out whether there are other servers, and whether this one still belongs to them.
 func (l *Leaver) Place(ctx context.Context) (Place, error) {
+	if Superseded(l.dir) != nil {
+		return Place{}, nil // its half cannot change, and the other one does not count it
+	}
 	known, err := l.known(ctx)
 	if err != nil {
 		return Place{}, err

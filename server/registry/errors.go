@@ -43,7 +43,8 @@ func StoreError(err error) error {
 	switch {
 	case errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrClosed), errors.Is(err, store.ErrFenced):
 		e := apierrors.NewServiceUnavailable(fmt.Sprintf("nothing was changed: %v", err))
-		if few, ok := errors.AsType[*store.QuorumError](err); !ok || few.Majority() {
+		_, superseded := errors.AsType[*store.SupersededError](err)
+		if few, ok := errors.AsType[*store.QuorumError](err); !superseded && (!ok || few.Majority()) {
 			// An election takes only a moment. Without a majority, automatic retries would only
 			// delay the error that the user needs to see.
 			e.ErrStatus.Details = &metav1.StatusDetails{RetryAfterSeconds: 1}

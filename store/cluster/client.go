@@ -18,8 +18,7 @@ type Client struct{ peers *rpc.Transport }
 // NewClient returns a client for the servers of a cluster (see Store.Cluster). Close closes the
 // network.
 func NewClient(network rpc.Network, cluster string, log *slog.Logger) *Client {
-	refuse := func(context.Context, byte, []byte) ([]byte, error) { return nil, rpc.ErrNotLeader }
-	return &Client{rpc.New(network, cluster, refuse, log)}
+	return &Client{rpc.New(network, cluster, nil, nil, log)}
 }
 
 // Servers asks the server at address, host:port, for the servers of its cluster; see Store.Servers.

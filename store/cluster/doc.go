@@ -9,6 +9,7 @@
 //
 //	lock              held (flock) while a process uses the directory
 //	identity.json     the cluster's identity and this server's name
+//	branches.json     other halves of the cluster, only after a recovery or restore
 //	purged            the last generation that was purged, see Store.Purge
 //	raft/             journal.N, stable.db (see store/raftlog), snapshots/
 //	state/            state.db and its mark (see store/fsm); can be removed while
@@ -25,6 +26,9 @@
 //	members.go              adds, removes and lists servers
 //	health.go               which servers can be reached
 //	join.go                 joining a cluster, and finding it again at a new address
+//	recover.go              going on without the others
+//	branch.go               which of two halves goes on after that
+//	lineage.go, meet.go     how the halves find each other, and one stops
 //	voters.go               which servers vote
 //	leadership.go           who leads, and for how long
 //	commit_broadcast.go     sends the commit index to followers without delay

@@ -31,6 +31,8 @@ const (
 	kindServers = 6
 	// kindAppendToReserve is like kindAppend, but may use the space that is kept for the time when the disk is full.
 	kindAppendToReserve = 7
+	// kindMeet is the only request that servers of other branches may send. Body and response are an introduction.
+	kindMeet = 8
 )
 
 const (
@@ -155,6 +157,8 @@ func (s *Store) handleRequest(ctx context.Context, kind byte, body []byte) ([]by
 	switch kind {
 	case kindStatus:
 		return s.handleStatus(body)
+	case kindMeet:
+		return json.Marshal(s.introduction())
 	case kindServers:
 		return json.Marshal(s.listServers(ctx))
 	case kindAppend, kindAppendToReserve, kindRevision, kindAdd, kindRemove:
@@ -166,7 +170,11 @@ func (s *Store) handleRequest(ctx context.Context, kind byte, body []byte) ([]by
 	}
 	switch kind {
 	case kindAdd:
-		return nil, s.handleAdd(ctx, body)
+		if err := s.handleAdd(ctx, body); err != nil {
+			return nil, err
+		}
+		// The new server has to know its branch before it meets another one.
+		return json.Marshal(s.lineage.ledger.Load())
 	case kindRemove:
 		return nil, s.handleRemove(ctx, body)
 	case kindRevision:

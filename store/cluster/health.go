@@ -26,9 +26,10 @@ type serverHealth struct {
 	lastWarned time.Time
 
 	mu sync.Mutex
-	// reachable is how many other servers answered the last status requests, foreign how many
+	// reachable is how many other servers answered the last status requests. foreign are those that
 	// rejected them because they belong to another cluster now.
-	reachable, foreign int
+	reachable int
+	foreign   []raft.ServerID
 	// addresses and lastSeen are what a leader knows of the servers that it can reach.
 	addresses []string
 	lastSeen  map[raft.ServerID]time.Time
@@ -51,7 +52,7 @@ func (s *serverHealth) reachableCount() int {
 	return s.reachable
 }
 
-func (s *serverHealth) set(count, foreign int) {
+func (s *serverHealth) set(count int, foreign []raft.ServerID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reachable, s.foreign = count, foreign
@@ -61,7 +62,14 @@ func (s *serverHealth) set(count, foreign int) {
 func (s *serverHealth) replaced() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.reachable == 0 && s.foreign > 0
+	return s.reachable == 0 && len(s.foreign) > 0
+}
+
+// foreignServers returns the servers that belong to another cluster now.
+func (s *serverHealth) foreignServers() []raft.ServerID {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.foreign
 }
 
 // Reachable returns the addresses, host:port, of the servers that answer the leader, in the order in

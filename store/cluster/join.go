@@ -2,9 +2,12 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"skiff/store"
 )
 
 // confirmJoined records that this server has received the log, which must not be empty from then
@@ -66,6 +69,9 @@ func (s *Store) findLeader(ctx context.Context) {
 		return
 	}
 	all := s.statuses(ctx)
+	if s.Superseded() != nil {
+		return
+	}
 	if s.health.replaced() {
 		s.reportRemoved()
 		return
@@ -91,15 +97,19 @@ func (s *Store) findLeader(ctx context.Context) {
 func (s *Store) register(ctx context.Context, st status) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	_, err := s.peers.Call(ctx, st.Address, kindAdd, marshalMember(memberRequest{
+	answer, err := s.peers.Call(ctx, st.Address, kindAdd, marshalMember(memberRequest{
 		ID: s.id.Node, Address: string(s.address()), Cluster: s.id.Cluster, Empty: s.id.Joining && s.raft.LastIndex() == 0,
 	}))
+	var l *ledger
+	if err == nil && json.Unmarshal(answer, &l) == nil { // earlier versions send none
+		s.mergeLedger(l)
+	}
 	return err
 }
 
 // reportRemoved logs, once, that this server no longer belongs to the cluster.
 func (s *Store) reportRemoved() {
 	if s.removed.CompareAndSwap(false, true) {
-		s.log.Error("this server no longer belongs to the cluster: it was removed, or the others were restored from a backup; to rejoin, stop it, remove its data directory, and start it with --server and --token")
+		s.log.Error("this server no longer belongs to the cluster: it was removed, or the others were recovered or restored; " + store.RejoinAdvice(""))
 	}
 }

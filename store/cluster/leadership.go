@@ -42,7 +42,9 @@ type leadership struct {
 	// lost is when a leader was last lost.
 	lost   time.Time
 	closed bool
-	// changed is closed when leader or closed change.
+	// suspended hides the leader while the branch is superseded. Raft goes on, but has nothing to commit.
+	suspended bool
+	// changed is closed when leader, suspended or closed change.
 	changed chan struct{}
 }
 
@@ -74,6 +76,23 @@ func (l *leadership) set(who leader) bool {
 	return true
 }
 
+// suspend hides the leader, or shows it again.
+func (l *leadership) suspend(on bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.suspended != on {
+		l.suspended, l.lost = on, time.Now()
+		l.signal()
+	}
+}
+
+// elected returns the leader, even if it is hidden, and whether it is.
+func (l *leadership) elected() (who leader, suspended bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.leader, l.suspended
+}
+
 func (l *leadership) signal() {
 	close(l.changed)
 	l.changed = make(chan struct{})
@@ -93,6 +112,9 @@ func (l *leadership) state() (leader, <-chan struct{}, error) {
 	defer l.mu.Unlock()
 	if l.closed {
 		return leader{}, l.changed, store.ErrClosed
+	}
+	if l.suspended {
+		return leader{}, l.changed, nil
 	}
 	return l.leader, l.changed, nil
 }
@@ -114,6 +136,9 @@ func (l *leadership) wait(ctx context.Context) (leader, error) {
 	timer := time.NewTimer(l.remaining())
 	defer timer.Stop()
 	for {
+		if _, suspended := l.elected(); suspended {
+			return leader{}, store.ErrUnavailable
+		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -135,6 +160,9 @@ func (l *leadership) waitLocal(ctx context.Context, timeout time.Duration) error
 		who, changed, err := l.state()
 		if err != nil || who.local {
 			return err
+		}
+		if _, suspended := l.elected(); suspended {
+			return store.ErrUnavailable
 		}
 		select {
 		case <-changed:
@@ -293,7 +321,7 @@ func (s *Store) leaderContext(ctx context.Context, who leader) context.Context {
 // updateLeader records the leader that raft knows. If this server leads, becomeLeader records that
 // once the state is ready.
 func (s *Store) updateLeader() {
-	before, _, _ := s.leadership.state()
+	before, _ := s.leadership.elected()
 	_, id := s.raft.LeaderWithID()
 	if id == s.self() {
 		if before.local && s.raft.State() == raft.Leader {

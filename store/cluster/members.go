@@ -39,6 +39,8 @@ type memberRequest struct {
 // statusRequest asks another server for its status.
 type statusRequest struct {
 	ID string `json:"id"`
+	// Ledger is the requesting server's, nil if it has none.
+	Ledger *ledger `json:"ledger,omitempty"`
 }
 
 // status is the response to a statusRequest.
@@ -56,6 +58,8 @@ type status struct {
 	Full bool `json:"full,omitempty"`
 	// Sync is the median duration of an fdatasync of its log, 0 if unknown.
 	Sync time.Duration `json:"sync,omitempty"`
+	// Ledger is the server's, nil if it has none.
+	Ledger *ledger `json:"ledger,omitempty"`
 }
 
 func (s *Store) handleStatus(body []byte) ([]byte, error) {
@@ -63,11 +67,14 @@ func (s *Store) handleStatus(body []byte) ([]byte, error) {
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("parse the status request: %w", err)
 	}
+	if s.IsServer(q.ID) {
+		s.mergeLedger(q.Ledger)
+	}
 	_, leader := s.raft.LeaderWithID()
 	return json.Marshal(status{
 		ID: s.id.Node, Leader: string(leader), Address: s.addressOf(leader),
 		Member: s.isMember(raft.ServerID(q.ID)), Applied: s.fsm.Applied(), Witness: s.cfg.Witness,
-		Full: s.checkDiskSpace() != nil, Sync: s.diskLatency.median(),
+		Full: s.checkDiskSpace() != nil, Sync: s.diskLatency.median(), Ledger: s.lineage.ledger.Load(),
 	})
 }
 
@@ -80,13 +87,39 @@ func (s *Store) isMember(id raft.ServerID) bool {
 
 // queryStatus asks the server at address for its status.
 func (s *Store) queryStatus(ctx context.Context, address raft.ServerAddress) (status, error) {
-	return queryStatus(ctx, s.peers, address, s.id.Node)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	st, err := queryStatus(ctx, s.peers, string(address), statusRequest{ID: s.id.Node, Ledger: s.lineage.ledger.Load()})
+	switch {
+	case err == nil && s.IsServer(st.ID):
+		s.mergeLedger(st.Ledger)
+	case errors.Is(err, rpc.ErrClusterMismatch) && s.raft.LastIndex() > 0:
+		s.meet(ctx, string(address))
+	}
+	return st, err
+}
+
+func queryStatus(ctx context.Context, n *rpc.Transport, address string, q statusRequest) (status, error) {
+	body, err := json.Marshal(q)
+	if err != nil {
+		return status{}, err
+	}
+	answer, err := n.Call(ctx, address, kindStatus, body)
+	if err != nil {
+		return status{}, err
+	}
+	var st status
+	if err := json.Unmarshal(answer, &st); err != nil {
+		return status{}, fmt.Errorf("status of %s: %w", address, err)
+	}
+	return st, nil
 }
 
 // statuses queries all other servers concurrently, and returns the responses.
 func (s *Store) statuses(ctx context.Context) map[raft.ServerID]status {
 	var mu sync.Mutex
-	all, foreign := map[raft.ServerID]status{}, 0
+	var foreign []raft.ServerID
+	all := map[raft.ServerID]status{}
 	var wg sync.WaitGroup
 	for _, server := range s.servers() {
 		if server.ID == s.self() {
@@ -99,7 +132,7 @@ func (s *Store) statuses(ctx context.Context) map[raft.ServerID]status {
 			if err == nil && st.ID == string(server.ID) {
 				all[server.ID] = st
 			} else if errors.Is(err, rpc.ErrClusterMismatch) {
-				foreign++
+				foreign = append(foreign, server.ID)
 			}
 		})
 	}
@@ -130,6 +163,10 @@ func (s *Store) listServers(ctx context.Context) []Server {
 	}
 	all[s.self()] = status{Applied: s.fsm.Applied(), Witness: s.cfg.Witness}
 	_, leader := s.raft.LeaderWithID()
+	superseded := s.Superseded()
+	if superseded != nil {
+		leader = ""
+	}
 	newest, witnesses := all[leader].Applied, s.witnesses()
 	var list []Server
 	for _, r := range s.servers() {
@@ -139,7 +176,10 @@ func (s *Store) listServers(ctx context.Context) []Server {
 		}
 		one := Server{
 			ID: string(r.ID), Address: string(r.Address), Voter: r.Suffrage == raft.Voter, Leader: r.ID == leader,
-			Witness: st.Witness, Reachable: answers, LastSeen: s.health.seen(r.ID),
+			Witness: st.Witness, Reachable: answers, Foreign: slices.Contains(s.health.foreignServers(), r.ID), LastSeen: s.health.seen(r.ID),
+		}
+		if superseded != nil && r.ID == s.self() {
+			one.Superseded = superseded.Error()
 		}
 		if answers {
 			one.LastSeen = time.Now()
@@ -216,7 +256,8 @@ func (s *Store) handleAdd(ctx context.Context, body []byte) error {
 		return err
 	}
 	servers := s.servers()
-	if i := slices.IndexFunc(servers, func(r raft.Server) bool { return string(r.ID) == m.ID }); i >= 0 {
+	i := slices.IndexFunc(servers, func(r raft.Server) bool { return string(r.ID) == m.ID })
+	if i >= 0 {
 		had := servers[i]
 		switch {
 		case !m.Empty && string(had.Address) == m.Address:
@@ -236,6 +277,11 @@ func (s *Store) handleAdd(ctx context.Context, body []byte) error {
 		// It was removed, and has not noticed yet. With its vote, the others would soon wait for it.
 		return rpc.Refusedf("server %s no longer belongs to the cluster: run `skiff rejoin server` on it", m.ID)
 	}
+	if m.Empty && (i >= 0 || s.wasLeftBehind(m.ID)) {
+		if err := s.recordDeparture(ctx, m.ID); err != nil {
+			return err
+		}
+	}
 	// A voter keeps its vote.
 	add := func() raft.Future {
 		return s.raft.AddNonvoter(raft.ServerID(m.ID), raft.ServerAddress(m.Address), 0, changeTimeout)
@@ -254,7 +300,7 @@ func (s *Store) handleRemove(ctx context.Context, body []byte) error {
 		return err
 	}
 	if !s.isMember(raft.ServerID(m.ID)) {
-		return nil
+		return s.recordDeparture(ctx, m.ID) // an earlier attempt may have ended before this
 	}
 	if err := s.checkRemoval(raft.ServerID(m.ID)); err != nil {
 		return err
@@ -270,7 +316,7 @@ func (s *Store) handleRemove(ctx context.Context, body []byte) error {
 		return proposeError(err)
 	}
 	s.health.wake() // nodes are told the servers that are left
-	return nil
+	return s.recordDeparture(ctx, m.ID)
 }
 
 func (s *Store) removeServer(ctx context.Context, id raft.ServerID) error {
@@ -347,8 +393,13 @@ func (s *Store) yieldLeadership(all map[raft.ServerID]status) {
 
 // unavailable returns the error of requests that need a leader when there is none.
 func (s *Store) unavailable() error {
+	if err := s.Superseded(); err != nil {
+		return err
+	}
 	if s.isSingleServer() {
 		return store.ErrUnavailable
 	}
-	return &store.QuorumError{Reachable: 1 + s.health.reachableCount(), Servers: len(s.servers())}
+	return &store.QuorumError{
+		Reachable: 1 + s.health.reachableCount(), Servers: len(s.servers()), LeftBehind: s.removed.Load() || len(s.health.foreignServers()) > 0,
+	}
 }

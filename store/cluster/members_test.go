@@ -94,7 +94,7 @@ func TestRemove(t *testing.T) {
 		c.awaitServers("b", "b*")
 		put(t, c.open["b"], "pods/x", "1", false)
 		c.await("the removed server says what to do", func() bool {
-			return strings.Contains(log.String(), "no longer belongs to the cluster: it was removed, or the others were restored from a backup; to rejoin, stop it")
+			return strings.Contains(log.String(), "no longer belongs to the cluster: it was removed, or the others were recovered or restored; run `skiff rejoin server")
 		})
 	})
 }

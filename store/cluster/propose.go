@@ -313,7 +313,7 @@ func (s *Store) appendEntry(entry []byte) ([]fsm.Result, error) {
 		return nil, rpc.ErrNotLeader // leadership is being transferred
 	}
 	defer s.appendMu.RUnlock()
-	if s.appendsClosed {
+	if s.appendsClosed || s.Superseded() != nil {
 		return nil, rpc.ErrNotLeader
 	}
 	future := s.raft.Apply(entry, 0)

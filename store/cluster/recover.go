@@ -2,16 +2,18 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"skiff/store/fsm"
+	"skiff/store"
 	"skiff/store/rpc"
 )
 
@@ -27,69 +29,157 @@ type Recovered struct {
 
 // Recover makes the next Open in dir continue as a cluster of this server alone, after the others
 // were permanently lost. Changes that this server had not received are lost as well. Recover
-// returns an error if another server knows a leader, or if this server and the others that answer
-// are a majority. It closes the network.
-func Recover(ctx context.Context, dir string, network rpc.Network, log *slog.Logger) (_ Recovered, err error) {
+// changes nothing and returns an error if another server knows a leader, if this server and the
+// others that answer are a majority, if another half of the cluster has gone on without this
+// server, or if it does not understand an answer. insteadOf overrules the last two: it has names of
+// halves (store.SupersededError.By), and addresses whose answers do not count. Recover closes the
+// network.
+func Recover(ctx context.Context, dir string, network rpc.Network, log *slog.Logger, insteadOf ...string) (_ Recovered, err error) {
 	files, err := OpenFiles(dir)
 	if err != nil {
-		return Recovered{}, err
+		return Recovered{}, errors.Join(err, network.Close())
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
-	servers, err := files.Servers()
+	n := rpc.New(network, files.Cluster, nil, nil, log)
+	defer n.Close()
+	conf, err := files.Servers()
 	if err != nil {
 		return Recovered{}, err
-	}
-	n := rpc.New(network, files.Cluster, func(context.Context, byte, []byte) ([]byte, error) { return nil, rpc.ErrNotLeader }, log)
-	defer n.Close()
-	var r Recovered
-	voters, there := 0, 0
-	for _, server := range servers.Servers {
-		if server.Suffrage == raft.Voter {
-			voters++
-		}
-		if server.ID == raft.ServerID(files.Node) {
-			there++
-			continue
-		}
-		st, err := queryStatus(ctx, n, server.Address, files.Node)
-		if err == nil && st.Leader != "" && st.Leader != files.Node {
-			return Recovered{}, fmt.Errorf("server %s at %s answers and follows %s: the cluster is not lost, start this server normally", server.ID, server.Address, st.Leader)
-		}
-		if err == nil && st.Member && server.Suffrage == raft.Voter {
-			there++
-		}
-		r.RemovedServers = append(r.RemovedServers, string(server.ID))
-	}
-	if there > voters/2 && voters > 1 {
-		return Recovered{}, fmt.Errorf("%d of %d servers answer, which is a majority: the cluster is not lost, start this server normally", there, voters)
 	}
 	state, err := files.State(false)
 	if err != nil {
 		return Recovered{}, err
 	}
 	defer func() { err = errors.Join(err, state.Close()) }()
-	r.Revision, r.LastWritten = state.State.Revision(), state.LastWritten
+	r := Recovered{Revision: state.State.Revision(), LastWritten: state.LastWritten}
+	for _, server := range conf.Servers {
+		if string(server.ID) != files.Node {
+			r.RemovedServers = append(r.RemovedServers, string(server.ID))
+		}
+	}
+	v := survey{self: files.Node, servers: conf.Servers, insteadOf: insteadOf}
+	if v.ledger, err = readLedger(dir); err != nil {
+		return Recovered{}, err
+	}
+	if v.ledger == nil {
+		v.ledger = newLedger(files.Cluster, r.Revision)
+	}
+	v.ledger.Own.Size = max(v.ledger.Own.Size, len(conf.Servers))
+	v.ask(ctx, n)
+	if err := errors.Join(ctx.Err(), v.check()); err != nil {
+		return Recovered{}, err
+	}
+	next := v.ledger.successor(r.Revision, peersOf(conf.Servers))
+	if v.ledger.winner() == nil { // otherwise the administrator has chosen this half
+		next.Own.Forks[0].Founder, next.Own.Forks[0].Departures = files.Node, departuresIn(state.State, files.Node)
+	}
 	return r, Seed(dir, func(w io.Writer) error {
-		_, err := fsm.WriteState(w, state.State, files.Cluster)
+		_, err := writeSeed(w, next, state.State, files.Cluster)
 		return err
 	})
 }
 
-// queryStatus asks the server at address for its status. name is the requesting server.
-func queryStatus(ctx context.Context, n *rpc.Transport, address raft.ServerAddress, name string) (status, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	body, err := json.Marshal(statusRequest{ID: name})
-	if err != nil {
-		return status{}, err
+// survey finds out what has become of the servers that a stopped one knows.
+type survey struct {
+	self      string
+	servers   []raft.Server
+	insteadOf []string
+	ledger    *ledger
+	// statuses are the answers of this cluster's servers, and unclear those that were not understood, by address.
+	statuses map[string]status
+	unclear  map[string]error
+}
+
+// ask asks all servers and former servers.
+func (v *survey) ask(ctx context.Context, n *rpc.Transport) {
+	v.statuses, v.unclear = map[string]status{}, map[string]error{}
+	var own string
+	var addresses []string
+	for _, p := range slices.Concat(peersOf(v.servers), v.ledger.Former) {
+		if p.ID == v.self && own == "" {
+			own = p.Address
+		}
+		addresses = append(addresses, p.Address)
 	}
-	answer, err := n.Call(ctx, string(address), kindStatus, body)
-	if err != nil {
-		return status{}, err
+	slices.Sort(addresses)
+	addresses = slices.DeleteFunc(slices.Compact(addresses), func(a string) bool { return a == own })
+	greeting := introduction{Branch: v.ledger.Own}
+	var mu sync.Mutex
+	each(addresses, func(address string) {
+		ctx, cancel := context.WithTimeout(ctx, meetTimeout)
+		defer cancel()
+		st, err := queryStatus(ctx, n, address, statusRequest{ID: v.self})
+		foreign, in := errors.Is(err, rpc.ErrClusterMismatch), introduction{}
+		if foreign {
+			in, err = introduce(ctx, n, address, greeting)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		switch {
+		case err == nil && foreign:
+			in.Active = true // a half that has lost its majority still has the later state
+			v.ledger.learn(in)
+		case err == nil:
+			v.statuses[address] = st
+			if st.Ledger != nil {
+				v.ledger.merge(st.Ledger)
+			}
+		case foreign || !isSilence(err):
+			v.unclear[address] = err
+		}
+	})
+}
+
+// isSilence reports whether err says that nothing accepted a connection. Whatever does may be a server that works.
+func isSilence(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "dial"
+}
+
+// check returns an error unless the server may continue alone.
+func (v *survey) check() error {
+	superseded := v.ledger.superseded()
+	if superseded != nil && !slices.Contains(v.insteadOf, superseded.By) {
+		return fmt.Errorf("%s, and a second recovery would split the cluster: %s", superseded.Cause(), superseded.Advice())
 	}
-	var st status
-	if err := json.Unmarshal(answer, &st); err != nil {
-		return status{}, fmt.Errorf("status of %s: %w", address, err)
+	// What answers at the address of a server that was left behind earlier is no longer this cluster's concern.
+	for _, server := range v.servers {
+		err, address := v.unclear[string(server.Address)], string(server.Address)
+		switch {
+		case err == nil || slices.Contains(v.insteadOf, address):
+		case errors.Is(err, rpc.ErrClusterMismatch): // an earlier version, which does not introduce itself
+			return fmt.Errorf("server %s at %s was recovered or restored without this one: %s; or stop it to continue with this server's state", server.ID, address, store.RejoinAdvice(address))
+		default:
+			return fmt.Errorf("cannot tell whether server %s is lost, because something answers at %s (%w): try again if it is starting, or stop it; if that is not a server of this cluster, add --instead-of %s", server.ID, address, err, address)
+		}
 	}
-	return st, nil
+	if superseded != nil {
+		return nil // the servers of this half take no writes, however many they are
+	}
+	return v.checkLost()
+}
+
+// checkLost returns an error if the cluster works, or would with this server.
+func (v *survey) checkLost() error {
+	voters, there := 0, 0
+	for _, server := range v.servers {
+		st, answers := v.statuses[string(server.Address)]
+		switch {
+		case st.Leader == "" || st.Leader == v.self:
+		case st.Member:
+			return fmt.Errorf("server %s at %s answers and follows %s: the cluster is not lost, start this server normally", server.ID, server.Address, st.Leader)
+		default:
+			return fmt.Errorf("server %s at %s answers, and its cluster has removed this server: %s", server.ID, server.Address, store.RejoinAdvice(st.Address))
+		}
+		if server.Suffrage == raft.Voter {
+			voters++
+			if answers && st.Member || string(server.ID) == v.self {
+				there++
+			}
+		}
+	}
+	if there > voters/2 && voters > 1 {
+		return fmt.Errorf("%d of %d servers answer, which is a majority: the cluster is not lost, start this server normally", there, voters)
+	}
+	return nil
 }

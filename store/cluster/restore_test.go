@@ -135,12 +135,7 @@ func TestRecover(t *testing.T) {
 		c.write("c", "pods/x", "2")
 
 		// Together, these servers had a majority of the old cluster.
-		var log lockedBuffer
-		for _, name := range []string{"a", "b"} {
-			cfg := c.config(name)
-			cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			c.start(cfg)
-		}
+		c.restart("a b")
 		time.Sleep(time.Minute)
 		c.write("c", "pods/x", "3")
 		if item, _, err := s.Get(t.Context(), "pods/x", store.ReadOptions{}); err != nil || string(item.Value) != "3" {
@@ -180,6 +175,6 @@ func TestLeftBehind(t *testing.T) {
 		cfg = c.config("b")
 		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		c.start(cfg)
-		c.await("it says so", func() bool { return strings.Contains(log.String(), "this server no longer belongs to the cluster") })
+		c.await("it says so", func() bool { return strings.Contains(log.String(), "skiff rejoin server --server https://a ") })
 	})
 }

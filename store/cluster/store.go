@@ -47,6 +47,7 @@ type Store struct {
 	queue           proposalQueue
 	reads           coalescer
 	health          serverHealth
+	lineage         lineage
 	snapshotTrigger snapshotTrigger
 	// appendMu is read-locked to append to the log, so that leadership is transferred when nothing
 	// is in flight. After appendsClosed is set, nothing is appended.
@@ -63,12 +64,13 @@ type Store struct {
 	// removed is set once this server is known to have been removed from the cluster.
 	removed atomic.Bool
 
-	// closing is closed by stop.
-	closing <-chan struct{}
-	stop    context.CancelFunc
-	done    sync.WaitGroup
-	once    sync.Once
-	err     error
+	// stop ends lifetime, whose channel is closing.
+	lifetime context.Context
+	closing  <-chan struct{}
+	stop     context.CancelFunc
+	done     sync.WaitGroup
+	once     sync.Once
+	err      error
 }
 
 var _ store.Store = (*Store)(nil)
@@ -81,15 +83,20 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s := &Store{cfg: cfg, log: cfg.Logger, metrics: newMetrics(), health: serverHealth{wakeup: make(chan struct{}, 1)}}
 	ctx, stop := context.WithCancel(context.Background())
-	s.closing, s.stop = ctx.Done(), stop
+	s.lifetime, s.closing, s.stop = ctx, ctx.Done(), stop
 	if err := s.open(); err != nil {
 		stop()
 		return nil, errors.Join(fmt.Errorf("open the store in %s: %w", cfg.Dir, err), s.release())
 	}
+	if l := s.lineage.ledger.Load(); l != nil && l.Restored {
+		s.placeRestored()
+	} else if l != nil {
+		s.updateLedger(func(*ledger) {})
+	}
 	s.run(ctx)
 	if s.isSingleServer() && s.isMember(s.self()) { // false if the last other server has removed this one
 		s.checkLeaderNow()
-		if err := s.leadership.waitLocal(ctx, loneElectionWait); err != nil {
+		if err := s.leadership.waitLocal(ctx, loneElectionWait); err != nil && s.Superseded() == nil {
 			return nil, errors.Join(fmt.Errorf("open the store in %s: %w", cfg.Dir, err), s.Close())
 		}
 	}
@@ -148,6 +155,13 @@ func (s *Store) open() (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	l, err := readLedger(s.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	if l != nil && l.Own.ID == s.id.Cluster {
+		s.lineage.ledger.Store(l)
 	}
 	if s.stable, err = raftlog.OpenStable(s.path("raft")); err != nil {
 		return err
@@ -306,7 +320,7 @@ func (s *Store) connect(log hclog.Logger) raft.Transport {
 		_, transport := raft.NewInmemTransport(s.address())
 		return transport
 	}
-	s.peers = rpc.New(s.cfg.Network, s.id.Cluster, s.handleRequest, s.log)
+	s.peers = rpc.New(s.cfg.Network, s.id.Cluster, s.handleRequest, s.handleForeign, s.log)
 	s.transport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: s.peers.Raft(), MaxPool: 2, Timeout: raftTimeout, Logger: log, MsgpackUseNewTimeFormat: true,
 	})
@@ -350,6 +364,7 @@ func (s *Store) Close() error {
 		// Raft drops pending requests when it is shut down, so it is shut down after the goroutines
 		// that wait for it have ended.
 		s.done.Wait()
+		s.lineage.close()
 		s.appendMu.Lock() // other servers may still forward writes
 		s.appendsClosed = true
 		s.appendMu.Unlock()

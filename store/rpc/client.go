@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -138,7 +139,12 @@ func (c *client) connect(ctx context.Context) error {
 	case <-c.dialled:
 		return c.err
 	case <-c.done:
-		return net.ErrClosed
+		select {
+		case <-c.dialled: // a failed attempt closes both
+			return cmp.Or(c.err, net.ErrClosed)
+		default:
+			return net.ErrClosed
+		}
 	case <-ctx.Done():
 		return ctx.Err()
 	}

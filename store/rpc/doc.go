@@ -1,6 +1,6 @@
 // Package rpc connects the stores of several servers.
 //
-//	t := rpc.New(network, cluster, handler, log)
+//	t := rpc.New(network, cluster, handler, foreign, log)
 //	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: t.Raft(), ...})
 //	t.Start()
 //	answer, err := t.Call(ctx, leader, kind, body)

@@ -14,7 +14,8 @@ type Network interface {
 	// Listener accepts connections from other servers. Its Addr is the address at which they reach
 	// this server, host:port.
 	net.Listener
-	// Dial connects to the server at an address, host:port.
+	// Dial connects to the server at an address, host:port. The error wraps a net.OpError with the
+	// operation "dial" only if nothing has accepted the connection.
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
@@ -40,9 +41,10 @@ const (
 type Transport struct {
 	network Network
 	cluster string
-	handler Handler
-	log     *slog.Logger
-	raft    *streamLayer
+	// handler answers the servers of this cluster, foreign those of others.
+	handler, foreign Handler
+	log              *slog.Logger
+	raft             *streamLayer
 
 	ctx  context.Context
 	stop context.CancelFunc
@@ -61,9 +63,10 @@ type Transport struct {
 
 // New returns a Transport that does not accept connections yet. The cluster's identity separates
 // servers that trust each other's certificates, but belong to different clusters that were restored
-// from the same backup.
-func New(network Network, cluster string, handler Handler, log *slog.Logger) *Transport {
-	t := &Transport{network: network, cluster: cluster, handler: handler, log: log, clients: map[string]*client{}}
+// from the same backup. foreign gets the requests of those servers, and should return
+// ErrClusterMismatch for most. A Transport that is not started needs no handlers.
+func New(network Network, cluster string, handler, foreign Handler, log *slog.Logger) *Transport {
+	t := &Transport{network: network, cluster: cluster, handler: handler, foreign: foreign, log: log, clients: map[string]*client{}}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	t.draining, t.drain = context.WithCancel(t.ctx)
 	t.raft = &streamLayer{transport: t, conns: make(chan net.Conn)}
@@ -129,13 +132,10 @@ func (t *Transport) route(conn net.Conn) {
 	case purpose == forRPC && cluster == t.cluster:
 		t.serve(conn, t.handler)
 	case purpose == forRPC:
-		t.serve(conn, rejectForeign)
+		t.serve(conn, t.foreign)
 	}
 	_ = conn.Close() // both sides are done with it
 }
-
-// rejectForeign is the Handler for servers of other clusters.
-func rejectForeign(context.Context, byte, []byte) ([]byte, error) { return nil, ErrClusterMismatch }
 
 func greeting(purpose byte, cluster string) []byte {
 	return append([]byte{purpose, byte(len(cluster))}, cluster...)

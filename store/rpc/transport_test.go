@@ -21,9 +21,9 @@ func TestCloseUnderRequests(t *testing.T) {
 		asked := rpc.New(a, "cluster", func(_ context.Context, _ byte, body []byte) ([]byte, error) {
 			time.Sleep(300 * time.Millisecond)
 			return body, nil
-		}, slog.New(slog.DiscardHandler))
+		}, nil, slog.New(slog.DiscardHandler))
 		asked.Start()
-		asks := rpc.New(lan.Host("b"), "cluster", nil, slog.New(slog.DiscardHandler))
+		asks := rpc.New(lan.Host("b"), "cluster", nil, nil, slog.New(slog.DiscardHandler))
 		answered := make(chan error, 1)
 		go func() {
 			_, err := asks.Call(t.Context(), a.Addr().String(), 1, nil)
@@ -60,9 +60,9 @@ func TestClose(t *testing.T) {
 			defer mu.Unlock()
 			heard[string(body)] = true
 			return body, nil
-		}, slog.New(slog.DiscardHandler))
+		}, nil, slog.New(slog.DiscardHandler))
 		asked.Start()
-		asks := rpc.New(lan.Host("b"), "cluster", nil, slog.New(slog.DiscardHandler))
+		asks := rpc.New(lan.Host("b"), "cluster", nil, nil, slog.New(slog.DiscardHandler))
 		address := a.Addr().String()
 
 		const half = 1000

@@ -2,7 +2,7 @@ package storetest
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"net"
 	"sync"
 	"testing"
@@ -94,26 +94,30 @@ func (n *Network) pass(from, to string, done <-chan struct{}) bool {
 func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	n := h.net
 	if !n.pass(h.name, address, ctx.Done()) || !n.pass(address, h.name, ctx.Done()) {
-		return nil, fmt.Errorf("dial %s: no answer", address)
+		return nil, dialError(address, "no answer")
 	}
 	n.mu.Lock()
 	to := n.hosts[address]
 	n.mu.Unlock()
 	if to == nil {
-		return nil, fmt.Errorf("dial %s: no such host", address)
+		return nil, dialError(address, "no such host")
 	}
 	near, nearEnd := net.Pipe()
 	farEnd, far := net.Pipe()
 	select {
 	case to.conns <- far:
 	case <-to.closed:
-		return nil, fmt.Errorf("dial %s: connection refused", address)
+		return nil, dialError(address, "connection refused")
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	n.pumps.Go(func() { n.pump(h.name, address, nearEnd, farEnd) })
 	n.pumps.Go(func() { n.pump(address, h.name, farEnd, nearEnd) })
 	return near, nil
+}
+
+func dialError(to, why string) error {
+	return &net.OpError{Op: "dial", Net: "memory", Addr: address(to), Err: errors.New(why)}
 }
 
 // pump copies data from one host to another until either end is closed.

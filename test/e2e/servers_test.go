@@ -254,7 +254,7 @@ func TestServerLeaves(t *testing.T) {
 	c.awaitServers(t, one, allVote)
 
 	one.Skiff("node", "remove", "three")
-	eventually(t, "the removed server says what to do", func() error { return logged(three, "to rejoin, stop it, remove its data directory") })
+	eventually(t, "the removed server says what to do", func() error { return logged(three, "run `skiff rejoin server") })
 	if all := list(one); strings.Contains(all, "three") {
 		t.Errorf("the servers: %s", all)
 	}

@@ -193,6 +193,9 @@ func TestServersKeys(t *testing.T) {
 	archive := filepath.Join(one.Dir, "archive")
 	two.Skiff("backup", "save", archive)
 	write(t, words, two.Skiff("backup", "passphrase"), 0o600)
+	for _, h := range hosts {
+		h.Kill() // a copy of a cluster that runs takes no writes
+	}
 	fresh := host.New(t, host.Config{Network: lan, NodeName: "two"})
 	fresh.Skiff("backup", "restore", archive, "--backup-passphrase-file", words)
 	fresh.Start("--disable-agent")

@@ -114,7 +114,7 @@ var rules = []rule{
 
 	{"server", append([]string{"server/...", "store/...", "scheduler", "agent/...", "proxy/...", "runtime/payload", "internal/tunnelproto"}, access...),
 		"only this package wires the components of a server; the box's node runs in the same process, and a server joins with a token like an agent"},
-	{"server/api", []string{"server/admission", "server/audit", "server/discovery", "server/fieldmanager", "server/flowcontrol", "server/openapi", "server/registry", "server/transcode", "server/typeconverter", "server/websocket", "store"},
+	{"server/api", []string{"server/admission", "server/audit", "server/discovery", "server/fieldmanager", "server/flowcontrol", "server/openapi", "server/registry", "server/transcode", "server/typeconverter", "server/websocket", "store", "internal/clusterinfo"},
 		"verbs work with any resource: they depend on the registry, not on its kinds"},
 	{"server/openapi", []string{"server/api", "server/registry", "server/openapi/..."}, "the OpenAPI documents describe the resources that the API serves"},
 	{"server/aggregator", []string{"server/api", "server/discovery", "server/openapi", "server/registry/apiregistration"},

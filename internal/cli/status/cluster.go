@@ -99,9 +99,15 @@ func servers(ctx context.Context, o *Options, r *Report) (list []Problem) {
 	if r.Cluster.Leader == "" && r.Cluster.Etcd {
 		return []Problem{{"this server cannot use etcd, or a leader is being chosen", "check etcd, and see this server's log"}}
 	}
+	foreign := ""
 	for _, m := range members {
 		if m.Reachable {
 			r.Cluster.ReachableServers++
+			continue
+		}
+		if m.Foreign {
+			foreign = m.Address
+			list = append(list, Problem{fmt.Sprintf("server %s was recovered or restored, and belongs to another half of the cluster", m.ID), "run `skiff status` there"})
 			continue
 		}
 		do := "check that it runs"
@@ -112,6 +118,9 @@ func servers(ctx context.Context, o *Options, r *Report) (list []Problem) {
 	}
 	if r.Cluster.Leader == "" {
 		do := "start the other servers; if they are gone for good, stop this one and run: skiff server --recover"
+		if foreign != "" {
+			do = membership.RejoinAdvice(foreign)
+		}
 		list = append(list, Problem{"there is no leader: the cluster cannot be changed", do})
 	}
 	return list

@@ -16,6 +16,7 @@ import (
 	"skiff/internal/mounts"
 	"skiff/internal/runstate"
 	"skiff/runtime/containerd/images"
+	"skiff/server/membership"
 )
 
 // Options configures Look.
@@ -42,7 +43,13 @@ var onlyRoot = Problem{"only root may see what runs on this box", "run this with
 func Look(ctx context.Context, o Options) *Report {
 	r := reportOf(&o)
 	sources := []source{process, configuration, box, archives}
-	if o.Client != nil && r.Running && (r.Phase == runstate.Ready || r.Phase == "") {
+	if err := membership.Superseded(o.Instance.DataDir); err != nil {
+		// The start of such a server never finishes, and what its state says is no longer true.
+		r.superseded = true
+		sources = slices.Insert(sources, 0, func(context.Context, *Options, *Report) []Problem {
+			return []Problem{{"this server takes no writes: " + err.Cause(), err.Advice()}}
+		})
+	} else if o.Client != nil && r.Running && (r.Phase == runstate.Ready || r.Phase == "") {
 		sources = append(sources, cluster)
 	}
 	r.Problems = join(ctx, &o, r, sources)
@@ -103,7 +110,7 @@ func process(_ context.Context, o *Options, r *Report) []Problem {
 		return []Problem{{i.ended(o.Now), "start it: " + i.Start + i.seeLog()}}
 	case i.State != nil && i.State.Phase == runstate.Starting && i.State.Before != nil:
 		return []Problem{{"the last start failed: " + firstLine(i.State.Before.Error), "correct this, if the start fails again" + i.seeLog()}}
-	case r.Phase == runstate.Starting && !r.Since.IsZero() && o.Now.Sub(r.Since) > patience:
+	case r.Phase == runstate.Starting && !r.Since.IsZero() && o.Now.Sub(r.Since) > patience && !r.superseded:
 		return []Problem{{"the start has not finished", "find out what it waits for" + i.seeLog()}}
 	case i.State != nil && i.State.ServerDown && o.Client == nil:
 		return []Problem{{"no server answered when the agent started", "check the servers, and the network"}}

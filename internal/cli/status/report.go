@@ -43,6 +43,8 @@ type Report struct {
 	step string
 	// unknown is set if only root may know whether there is a server or agent.
 	unknown bool
+	// superseded is set if another half of the cluster has superseded this server's.
+	superseded bool
 }
 
 // Cluster counts what is in the cluster. On an agent, this is only its own node and pods.

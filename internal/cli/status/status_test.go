@@ -162,6 +162,17 @@ cluster   1 of 3 nodes ready, 3 pods, 2 of 3 servers reachable (leader: box)
 	}
 }
 
+// TestLeftBehind checks that a server is told to rejoin, not to recover, when another one has gone on without it.
+func TestLeftBehind(t *testing.T) {
+	r := Look(t.Context(), Options{Instance: running(datadir.Server), Now: now, Client: api(t, map[string]any{
+		"/readyz": "ok", membership.Path: []membership.Member{{ID: "box", Reachable: true}, {ID: "two", Address: "two:6443", Foreign: true}},
+		"/api/v1/nodes": corev1.NodeList{}, "/api/v1/pods": corev1.PodList{},
+	})})
+	if out := text(t, r); !strings.Contains(out, "skiff rejoin server --server https://two:6443") || strings.Contains(out, "--recover") {
+		t.Errorf("text:\n%s", out)
+	}
+}
+
 // TestNoLeader checks that a cluster without a majority is not told to do what takes one, and that what
 // it cannot answer then is not reported as well.
 func TestNoLeader(t *testing.T) {

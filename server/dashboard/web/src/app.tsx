@@ -1,7 +1,7 @@
 import type { ComponentType } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { useMay } from "./api/access";
-import { codeOf } from "./api/http";
+import { codeOf, superseded } from "./api/http";
 import { known } from "./api/resources";
 import { session, signOut } from "./api/session";
 import { offline, useList } from "./api/watch";
@@ -51,6 +51,7 @@ function Frame() {
   const parts = useStore(route);
   const View = views.get(parts[0]);
   const [dialog, setDialog] = useState<"" | "menu" | "finder">("");
+  const stopped = useStore(superseded);
   const main = useRef<HTMLElement>(null);
   const close = () => setDialog("");
   // The tabs of an object are one page.
@@ -96,6 +97,7 @@ function Frame() {
       </header>
       <main ref={main} tabIndex={-1}>
         {useStore(offline) && <Notice tone="warn">{t.frame.offline}</Notice>}
+        {stopped && <Notice tone="bad">{t.frame.superseded(stopped)}</Notice>}
         <Boundary key={page}>{View ? <View /> : <Heading title={t.frame.noSuchPage} />}</Boundary>
         <Announcements />
       </main>

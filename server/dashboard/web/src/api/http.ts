@@ -1,3 +1,4 @@
+import { Store } from "../store";
 import { t } from "../text";
 
 /** A failed request. Its code is the HTTP status, 0 if there was no response. */
@@ -11,6 +12,9 @@ export class ApiError extends Error {
 }
 
 export const codeOf = (error: unknown) => (error instanceof ApiError ? error.code : undefined);
+
+/** What the server says while another half of the cluster has superseded its own, "" otherwise. */
+export const superseded = new Store("");
 
 export interface Options {
   method?: string;
@@ -35,7 +39,10 @@ export async function send(path: string, token: string | undefined, o: Options =
   }).catch(() => {
     throw new ApiError(0, t.errors.unreachable);
   });
-  if (response.ok) return response;
+  if (response.ok) {
+    superseded.set(response.headers.get("Skiff-Superseded") ?? "");
+    return response;
+  }
   const text = await response.text();
   let message = text.slice(0, 500) || `HTTP ${response.status}`;
   try {

@@ -17,6 +17,7 @@ export const en = {
   tabs: { summary: "Summary", logs: "Logs", shell: "Shell", usage: "Usage", revisions: "Revisions", yaml: "YAML" },
   frame: {
     sections: "Sections",
+    superseded: (why: string) => `What you see here is out of date, and ${why}.`,
     skip: "Skip to the content",
     more: "More",
     find: "Find",

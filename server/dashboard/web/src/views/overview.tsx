@@ -1,4 +1,5 @@
 import { useMemo, useState } from "preact/hooks";
+import { superseded } from "../api/http";
 import { apiVersionOf, custom, known } from "../api/resources";
 import { useList } from "../api/watch";
 import { bytes, cores, count, shorten, sum } from "../model/format";
@@ -48,6 +49,7 @@ export function Overview() {
     brokenManifests(manifests.items),
     services.loaded && !services.error ? brokenIngresses(ingresses.items, services.items) : [],
   );
+  const stopped = useStore(superseded);
   const usage = useNodeUsage();
   const active = pods.items.filter((p) => !hasEnded(p));
   const placed = active.filter((p) => p.spec.nodeName);
@@ -88,7 +90,7 @@ export function Overview() {
           <Nothing list={pods} />
         </Card>
       ) : lists.every((l) => l.loaded) ? (
-        <Notice tone="ok">{t.overview.allWell}</Notice>
+        !stopped && <Notice tone="ok">{t.overview.allWell}</Notice>
       ) : (
         <Empty>{t.common.loading}</Empty>
       )}
