@@ -79,6 +79,9 @@ func (cp *controlPlane) forgetServer(ctx context.Context, name string) (left []s
 	if err := cp.caRotation.Forget(ctx, name); err != nil {
 		slog.Warn("cannot delete the certificate names of a removed server", "server", name, "err", err)
 	}
+	if err := cp.files.Forget(ctx, name); err != nil {
+		slog.Warn("cannot delete what a removed server has reported about its manifests", "server", name, "err", err)
+	}
 	if err := cp.state.keys.Forget(ctx, name); err != nil {
 		slog.Warn("cannot delete the encryption settings of a removed server", "server", name, "err", err)
 	}

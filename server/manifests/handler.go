@@ -72,6 +72,11 @@ func (c *Cluster) serve(w http.ResponseWriter, r *http.Request) error {
 	return adminapi.ErrMethod(r)
 }
 
+// Forget deletes the report and the unfinished upload of a server that was removed from the cluster. Its files stay.
+func (c *Cluster) Forget(ctx context.Context, server string) error {
+	return errors.Join(c.Set.SetReport(ctx, server, nil), c.Set.Abort(ctx, server))
+}
+
 // FullName returns the name of a file in the set. Users may leave out the folder of a manifest.
 func FullName(name string) string {
 	if strings.HasPrefix(name, fileset.Manifests) || strings.HasPrefix(name, fileset.Static) {

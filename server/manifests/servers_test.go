@@ -38,6 +38,7 @@ func (s *script) serverCommand(cmd, arg string) error {
 		s.stop(s.server)
 	case "leave":
 		s.left = s.server
+		return s.Forget(s.t.Context(), s.server)
 	case "settle":
 		return folder.MarkUntouched(s.path())
 	case "backup":

@@ -70,8 +70,8 @@ type Folder struct {
 	memory, saved memory
 	// scanned is the last scan, and synced the last one that the cluster knows completely.
 	scanned, synced *scan
-	// settled means that nothing is to be done until the folders change.
-	settled bool
+	// inTouch means that the last pass has succeeded, and settled that nothing is to be done until the folders change.
+	inTouch, settled bool
 	// missing contains the files that disappeared at lostAt, or before.
 	missing map[string]bool
 	lostAt  time.Time
@@ -198,7 +198,7 @@ func (f *Folder) sync(ctx context.Context) (time.Duration, error) {
 			f.saved = f.memory.clone()
 		}
 	}
-	f.settled = err == nil && p.wait == 0
+	f.inTouch, f.settled = err == nil, err == nil && p.wait == 0
 	return p.wait, err
 }
 

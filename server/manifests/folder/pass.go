@@ -114,12 +114,14 @@ func (p *pass) wins(name string) bool {
 	case file.Copies[p.cfg.Server] == local.sum: // it has had its turn, and the memory is behind
 		return false
 	case remembered:
-		return folder != replaced || !slices.Contains(file.Earlier, local.sum)
+		// It may have been brought up to a version that the cluster has left behind while this server was away.
+		late := !p.inTouch && was.Sum != file.Sum
+		return !slices.Contains(file.Earlier, local.sum) || folder != replaced && !late
 	case p.origin(name) != "": // a move does not make a copy newer
 		from := p.files.Get(p.origin(name))
 		return from.Sum == local.sum && (folder != replaced || !file.Stored()) || p.memory.Files[from.Name].Found && !from.Known() && !file.Known()
 	}
-	return true
+	return !file.Stored() || !slices.Contains(file.Earlier, local.sum) // or it is an old copy that is still being handed out
 }
 
 // reject reports a file that cannot be stored. The cluster keeps its version.

@@ -4,8 +4,9 @@ import { known, pathOf } from "../src/api/resources";
 import { diff } from "../src/model/diff";
 import { printable, quantity } from "../src/model/format";
 import { merge, mergePatch } from "../src/model/merge";
-import { diagnosePod } from "../src/model/problems";
+import { brokenManifests, diagnosePod } from "../src/model/problems";
 import { placeOf } from "../src/model/schema";
+import { overwriteWarning } from "../src/model/source";
 import { stateOf } from "../src/model/state";
 import { fromYAML, toYAML } from "../src/model/yaml";
 
@@ -67,4 +68,20 @@ test("a Deployment whose old pods are ready is not fine yet", () => {
   const tone = (status: object) => stateOf("Deployment", { metadata: { name: "a" }, spec: { replicas: 1 }, status })!.tone;
   assert.equal(tone({ replicas: 2, readyReplicas: 1, updatedReplicas: 1 }), "warn");
   assert.equal(tone({ replicas: 1, readyReplicas: 1, updatedReplicas: 1 }), "ok");
+});
+
+test("objects that a manifest or a chart overwrites", () => {
+  const warning = (annotations: Record<string, string>) => overwriteWarning({ metadata: { name: "a", annotations } });
+  assert.match(warning({ "skiff/manifest": "apps/shop.yaml" })!, /manifest apps.shop.yaml/);
+  assert.match(warning({ "meta.helm.sh/release-name": "shop" })!, /Helm release shop/);
+  assert.equal(warning({ "skiff/created-from-manifest": "true" }), undefined);
+});
+
+test("problems of manifests", () => {
+  const shown = (json: string) =>
+    brokenManifests([{ metadata: { name: "a" }, data: { "problems.json": json } }]).map((p) => `${p.what} ${p.advice}`);
+  assert.deepEqual(shown('[{"what": "two has a stale copy", "do": "on two, `touch` it"}, {"what": 1}]'), [
+    "two has a stale copy. On two, touch it.",
+  ]);
+  assert.deepEqual(shown("{"), []);
 });

@@ -186,7 +186,8 @@ function problemsIn(json: string): { what: string; detail?: string; do: string }
 
 /** Names of servers keep their case. */
 const sentence = (text: string) =>
-  text.replaceAll("`", "").replace(/^(the|on|correct|mount|make|upgrade|it) /, (word) => word[0].toUpperCase() + word.slice(1)) + ".";
+  text.replaceAll("`", "").replace(/^(the|on|correct|mount|make|upgrade|it) /, (word) => word[0].toUpperCase() + word.slice(1)) +
+  ".";
 
 export function brokenManifests(configMaps: Obj[]): Problem[] {
   return configMaps.flatMap(({ data, metadata: { name, namespace } }) =>
