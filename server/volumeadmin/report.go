@@ -43,6 +43,8 @@ type Volume struct {
 	volumeapi.Volume
 	Node  string `json:"node"`
 	State State  `json:"state"`
+	// NoTrash is true if its node erases volumes at once.
+	NoTrash bool `json:"noTrash,omitempty"`
 }
 
 // ClaimKey returns NAMESPACE/NAME of the volume's claim, or of its last one.
@@ -154,6 +156,7 @@ func compare(answers []answer, o objects) *Report {
 		}
 		for _, stored := range a.Volumes {
 			if v, ok := o.classify(a.node, stored); ok {
+				v.NoTrash = a.NoTrash
 				r.Volumes = append(r.Volumes, v)
 				listed[v.Node+"/"+v.Name] = true
 			}

@@ -203,6 +203,28 @@ describe("the dashboard", () => {
     await page.setViewportSize({ width: 1280, height: 800 });
   });
 
+  it("says what a deletion does to volumes, and undeletes them", async () => {
+    await go("resources/core/namespaces/-/home");
+    await press("Delete");
+    await see(/The volume of photos .* goes to the trash/);
+    await press("Cancel");
+    await go("resources/core/persistentvolumeclaims/home/photos");
+    await press("Delete");
+    await see(/The volume of photos .* goes to the trash/);
+    await look("delete");
+    await confirm("Delete");
+    await go("");
+    await see("loses its volume as soon as its pods end");
+    kubectl("delete pod --selector app=photos --grace-period 1 --wait=false");
+    await go("storage");
+    await button("Purge").waitFor();
+    await look("trash");
+    await press("Undelete");
+    await confirm("Undelete");
+    await see("The trash is empty");
+    assert.equal(kubectl("get pvc photos -o jsonpath={.status.phase}"), "Bound");
+  });
+
   it("shows charts and manifests that fail", async () => {
     await go("");
     const chart = "{apiVersion: helm.cattle.io/v1, kind: HelmChart, metadata: {name: shop}, spec: {chartContent: AAAA}}";

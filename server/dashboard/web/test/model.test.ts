@@ -8,11 +8,44 @@ import { brokenManifests, diagnosePod } from "../src/model/problems";
 import { placeOf } from "../src/model/schema";
 import { overwriteWarning } from "../src/model/source";
 import { stateOf } from "../src/model/state";
+import { fatesOf } from "../src/model/volumes";
 import { fromYAML, toYAML } from "../src/model/yaml";
 
 test("a name cannot lead to another path", () => {
   for (const name of ["..", ".", "", "web/proxy/steal"]) assert.throws(() => pathOf(known.pods, "a", name));
   assert.equal(pathOf(known.pods, "a", "b?c"), "/api/v1/namespaces/a/pods/b%3Fc");
+});
+
+test("what a deletion does to volumes", () => {
+  const local = { "pv.kubernetes.io/provisioned-by": "skiff.io/local" };
+  const volume = (name: string, annotations: Record<string, string>, persistentVolumeReclaimPolicy = "Delete") => ({
+    metadata: { name, annotations },
+    spec: { persistentVolumeReclaimPolicy },
+  });
+  const volumes = [
+    volume("trash", local),
+    volume("retained", local, "Retain"),
+    volume("erased", { ...local, "skiff/trash": "false" }),
+    volume("provisioner", {}),
+  ];
+  const claim = (volumeName: string, more = {}) => ({ metadata: { name: volumeName, ...more }, spec: { volumeName } });
+  const fates = (kind: string, claims: any[]) =>
+    fatesOf(kind, { metadata: { name: "shop", uid: "1" } }, claims, volumes, []).map(([, fate]) => fate);
+  const all = ["trash", "retained", "erased", "provisioner", "unknown"];
+  assert.deepEqual(
+    fates(
+      "Namespace",
+      all.map((name) => claim(name)),
+    ),
+    all,
+  );
+  assert.deepEqual(fates("StatefulSet", [claim("trash", { ownerReferences: [{ uid: "1" }] }), claim("erased")]), ["trash"]);
+  const release = { "meta.helm.sh/release-name": "shop" };
+  const ofChart = [
+    claim("erased", { annotations: release }),
+    claim("trash", { annotations: { ...release, "skiff/prune": "true" } }),
+  ];
+  assert.deepEqual(fates("HelmChart", [...ofChart, claim("retained")]), ["stays", "trash"]);
 });
 
 test("quantities and hostile text", () => {

@@ -3,6 +3,7 @@ import { idOf, keyOf } from "../api/resources";
 import type { Obj, Reference } from "../api/types";
 import { t } from "../text";
 import { condition, type Container, containersOf, containerState, holds, newestFirst, ownerOf, pressures } from "./state";
+import { isEphemeral } from "./volumes";
 
 export interface Finding {
   tone: "bad" | "warn";
@@ -84,6 +85,10 @@ function diagnoseDeployment(deployment: Obj): Finding | undefined {
 }
 
 function diagnoseClaim(claim: Obj, warning: string | undefined): Finding | undefined {
+  // The application works until its pod is restarted, which can be months later.
+  const { deletionTimestamp, finalizers } = claim.metadata;
+  if (deletionTimestamp && finalizers?.includes("kubernetes.io/pvc-protection") && claim.spec.volumeName && !isEphemeral(claim))
+    return { tone: "bad", ...t.problems.claimDeleted(claim.spec.volumeName) };
   if (claim.status?.phase === "Lost") return { tone: "bad", ...t.problems.claimLost };
   // Without a warning, it only waits for its first pod.
   return claim.status?.phase === "Pending" && warning ? { tone: "warn", ...t.problems.claimPending, detail: warning } : undefined;

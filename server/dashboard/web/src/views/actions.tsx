@@ -5,6 +5,7 @@ import { listHref } from "../route";
 import { t } from "../text";
 import { Action } from "../ui/dialog";
 import { Overwritten } from "./source";
+import { Consequences } from "./volumes";
 
 /** The buttons of an object. */
 export function Actions({ resource, object }: { resource: Resource; object: Obj }) {
@@ -62,6 +63,7 @@ export function Actions({ resource, object }: { resource: Resource; object: Obj 
         run={() => remove(resource, object).then(() => location.assign(listHref(resource)))}
       >
         <Overwritten object={object} />
+        <Consequences kind={resource.kind} object={object} />
       </Action>
     </>
   );

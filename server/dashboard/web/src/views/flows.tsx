@@ -8,6 +8,7 @@ import { namespace } from "../settings";
 import { useStore } from "../store";
 import { t } from "../text";
 import { Card, Heading, Link, Nothing, Search } from "../ui/parts";
+import { Trash } from "./volumes";
 
 export function Network() {
   const query = { namespace: useStore(namespace) };
@@ -31,7 +32,12 @@ export function Storage() {
   const [pods, claims, volumes] = lists;
   const loaded = lists.every((l) => l.loaded) && !claims.error;
   const flows = useMemo(() => (loaded ? dataFlows(pods.items, claims.items, volumes.items, !query.namespace) : []), lists);
-  return <Flows title={t.sections.storage} about={t.flows.data} flows={flows} list={{ ...claims, loaded }} />;
+  return (
+    <>
+      <Flows title={t.sections.storage} about={t.flows.data} flows={flows} list={{ ...claims, loaded }} />
+      <Trash />
+    </>
+  );
 }
 
 function Flows({ title, about, flows, list }: { title: string; about: string; flows: Flow[]; list: List }) {

@@ -14,6 +14,7 @@ import { Card, Empty, Heading, Link, Meter, Nothing, Notice, type Parent } from 
 import { EventList } from "./events";
 import { allocatable, NodeRows, useNodeUsage } from "./nodes";
 import { Usage } from "./usage";
+import { useVolumeProblems } from "./volumes";
 
 const checked = [
   known.nodes,
@@ -45,7 +46,9 @@ export function Overview() {
     [...lists, events, time],
   );
   const manifests = useList(query.namespace ? undefined : known.configMaps, manifestQuery);
+  const ofVolumes = useVolumeProblems();
   const problems = ofObjects.concat(
+    (!query.namespace && ofVolumes) || [],
     brokenManifests(manifests.items),
     services.loaded && !services.error ? brokenIngresses(ingresses.items, services.items) : [],
   );
@@ -89,7 +92,7 @@ export function Overview() {
         <Card>
           <Nothing list={pods} />
         </Card>
-      ) : lists.every((l) => l.loaded) ? (
+      ) : lists.every((l) => l.loaded) && ofVolumes ? (
         !stopped && <Notice tone="ok">{t.overview.allWell}</Notice>
       ) : (
         <Empty>{t.common.loading}</Empty>
@@ -129,7 +132,7 @@ function Problems({ problems }: { problems: Problem[] }) {
         {problems.slice(0, limit).map((p) => (
           <li key={[p.about.kind, p.about.namespace, p.about.name, p.what].join()}>
             <Explanation finding={p}>
-              <Link to={p.about} />{" "}
+              {p.about.name && <Link to={p.about} />}{" "}
               <span class="muted">
                 {[p.about.kind, p.about.namespace, p.pods && t.common.podCount(p.pods)].filter(Boolean).join(" · ")}
               </span>

@@ -1,0 +1,162 @@
+package volumeadmin
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/kubernetes/fake"
+
+	"skiff/internal/volumeapi"
+)
+
+var (
+	box     = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "box", Labels: map[string]string{corev1.LabelHostname: "box"}}}
+	other   = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "other"}}
+	live    = volumeapi.Volume{Name: "pv", Namespace: "shop", Claim: "data", Path: "/volumes/pv"}
+	trashed = volumeapi.Volume{Name: "pv", Namespace: "shop", Claim: "data", Path: "/volumes/trash/pv", Deleted: time.Unix(1e9, 0)}
+)
+
+func claim(name, volume string) *corev1.PersistentVolumeClaim {
+	c := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name, UID: "1"}}
+	c.Spec.VolumeName = volume
+	return c
+}
+
+func volume(name string, node *corev1.Node, phase corev1.PersistentVolumePhase) *corev1.PersistentVolume {
+	v := volumeapi.NewVolume(name, claim("data", name), node, "/volumes/"+name)
+	v.Status.Phase = phase
+	return v
+}
+
+func TestCompare(t *testing.T) {
+	bound, released := volume("pv", box, corev1.VolumeBound), volume("pv", box, corev1.VolumeReleased)
+	has := func(v ...volumeapi.Volume) answer { return answer{Inventory: volumeapi.Inventory{Volumes: v}} }
+	for what, test := range map[string]struct {
+		node          answer
+		before, after *corev1.PersistentVolume
+		awaited       bool
+		want          string
+		problems      int
+	}{
+		"in use":                    {node: has(live), before: bound, after: bound, want: "[Bound]"},
+		"deleted":                   {node: has(trashed), want: "[Deleted]"},
+		"being deleted":             {node: has(trashed), before: released, after: released, want: "[Deleted]"},
+		"deleted after the backup":  {node: has(trashed), before: bound, after: bound, want: "[Bound]"},
+		"created after the backup":  {node: has(live), want: "[Orphaned]", problems: 1},
+		"deleted meanwhile":         {node: has(live), before: bound, want: "[]"},
+		"being provisioned":         {node: has(live), awaited: true, want: "[]"},
+		"provisioned meanwhile":     {node: has(), after: bound, want: "[]"},
+		"not on the disk":           {node: has(), before: bound, after: bound, want: "[Missing]", problems: 1},
+		"disk missing":              {node: answer{Inventory: volumeapi.Inventory{Incomplete: true}}, before: bound, after: bound, want: "[Unknown]"},
+		"node silent":               {node: answer{err: errors.New("timeout")}, before: bound, after: bound, want: "[Unknown]"},
+		"another node's, or copied": {node: has(live), before: volume("pv", other, corev1.VolumeBound), after: volume("pv", other, corev1.VolumeBound), want: "[Unknown]"},
+	} {
+		o := objects{map[string]*corev1.PersistentVolume{}, map[string]*corev1.PersistentVolume{}, map[string]bool{"pv": test.awaited}}
+		if o.before["pv"] = test.before; test.after != nil {
+			o.after["pv"] = test.after
+		}
+		test.node.node = box
+		r := compare([]answer{test.node}, o)
+		var states []State
+		for _, v := range r.Volumes {
+			states = append(states, v.State)
+		}
+		if fmt.Sprint(states) != test.want || len(r.Problems) != test.problems {
+			t.Errorf("%s: %+v, want %s and %d problems", what, r, test.want, test.problems)
+		}
+	}
+}
+
+// fakeNode answers all requests to nodes, and notes those that change something.
+type fakeNode struct {
+	volumeapi.Inventory
+	volumeapi.Record
+	changes []string
+}
+
+func (n *fakeNode) Request(_ context.Context, _, method, path string, _ []byte) (*http.Response, error) {
+	var response any = n.Inventory
+	if method == http.MethodPost {
+		response, n.changes = volumeapi.Restored{Target: volumeapi.Target{Path: live.Path}, Record: n.Record}, append(n.changes, path)
+	}
+	body, err := json.Marshal(response)
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body))}, err
+}
+
+func post(n *fakeNode, client *fake.Clientset, order, more string) (int, string) {
+	w := httptest.NewRecorder()
+	s := &Server{Client: client, Nodes: volumeapi.Client{Nodes: n}}
+	s.ServeHTTP(w, httptest.NewRequest(http.MethodPost, Path+order, strings.NewReader(`{"node":"box","name":"pv"`+more+`}`)))
+	return w.Code, w.Body.String()
+}
+
+// TestRefusals checks that an order which does not fit changes nothing.
+func TestRefusals(t *testing.T) {
+	bound, ofCSI := volume("pv", box, corev1.VolumeBound), volume("new", box, corev1.VolumeBound)
+	ofCSI.Annotations = nil
+	for what, test := range map[string]struct {
+		order, more string
+		stored      volumeapi.Volume
+		noTrash     bool
+		objects     []runtime.Object
+		want        string
+	}{
+		"unknown volume":            {order: "purge", want: "has no volume pv"},
+		"purge an orphan":           {order: "purge", stored: live, want: "not in the trash"},
+		"purge a restored volume":   {order: "purge", stored: trashed, objects: []runtime.Object{bound}, want: "not in the trash"},
+		"delete a bound volume":     {order: "delete", stored: live, objects: []runtime.Object{bound}, want: "not orphaned"},
+		"take a bound volume":       {order: "undelete", more: `,"as":"thief/data"`, stored: live, objects: []runtime.Object{bound}, want: "claim shop/data has it"},
+		"volume of another node":    {order: "undelete", stored: live, objects: []runtime.Object{volume("pv", other, corev1.VolumeAvailable)}, want: "is not that of the directory"},
+		"invalid claim":             {order: "undelete", more: `,"as":"data"`, stored: trashed, want: "expected NAMESPACE/NAME"},
+		"existing claim":            {order: "undelete", stored: trashed, objects: []runtime.Object{claim("data", "")}, want: "claim shop/data exists"},
+		"replace a CSI volume":      {order: "undelete", more: `,"replace":true`, stored: trashed, objects: []runtime.Object{claim("data", "new"), ofCSI}, want: "erased for good"},
+		"replace where no trash is": {order: "undelete", more: `,"replace":true`, stored: live, noTrash: true, objects: []runtime.Object{claim("data", "new"), volume("new", box, corev1.VolumeBound)}, want: "erased for good"},
+	} {
+		n := &fakeNode{Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{test.stored}, NoTrash: test.noTrash}}
+		client := fake.NewClientset(append(test.objects, box)...)
+		if code, body := post(n, client, test.order, test.more); code < 400 || !strings.Contains(body, test.want) {
+			t.Errorf("%s: %d %s", what, code, body)
+		}
+		for _, a := range client.Actions() {
+			if !slices.Contains([]string{"get", "list"}, a.GetVerb()) {
+				n.changes = append(n.changes, a.GetVerb())
+			}
+		}
+		if len(n.changes) > 0 {
+			t.Errorf("%s: changes %q", what, n.changes)
+		}
+	}
+}
+
+// TestHostileRecord checks that a node cannot have the server create objects for anything but its own directory.
+func TestHostileRecord(t *testing.T) {
+	pv, last := volume("secrets", other, corev1.VolumeBound), claim("data", "secrets")
+	pv.Spec.PersistentVolumeSource = corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{NodeStageSecretRef: &corev1.SecretReference{Name: "root"}}}
+	last.Namespace, last.Finalizers, last.OwnerReferences = "kube-system", []string{"x"}, []metav1.OwnerReference{{UID: "gone"}}
+	n := &fakeNode{Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{trashed}}, Record: volumeapi.Record{Claim: last, Volume: pv}}
+	client := fake.NewClientset(box)
+	if code, body := post(n, client, "undelete", `,"as":"shop/data"`); code != http.StatusOK {
+		t.Fatal(code, body)
+	}
+	got, err := client.CoreV1().PersistentVolumes().Get(t.Context(), "pv", metav1.GetOptions{})
+	if err != nil || got.Spec.CSI != nil || volumeapi.HostnameOf(got) != "box" || got.Spec.ClaimRef.Namespace != "shop" {
+		t.Errorf("volume: %+v, %v", got, err)
+	}
+	c, err := client.CoreV1().PersistentVolumeClaims("shop").Get(t.Context(), "data", metav1.GetOptions{})
+	if err != nil || c.Spec.VolumeName != "pv" || len(c.Finalizers)+len(c.OwnerReferences) > 0 {
+		t.Errorf("claim: %+v, %v", c, err)
+	}
+}
