@@ -224,9 +224,9 @@ func TestVolumeDisk(t *testing.T) {
 	t.Cleanup(func() { check(unix.Unmount(disk, unix.MNT_DETACH)) })
 	check(unix.Mount(disk, dir, "", unix.MS_BIND, ""))
 	t.Cleanup(func() {
-		_ = unix.Unmount(dir, unix.MNT_DETACH) // unless the test has failed without it
+		k.Run("skiff", "uninstall", "--yes", "--delete-data") // while the disk is there; the host checks what is left
+		_ = unix.Unmount(dir, unix.MNT_DETACH)                // unless the test has failed without it
 		check(os.Remove(dir))
-		check(os.Remove(dir + ".json"))
 	})
 	k.Start()
 	k.ImportBox()
