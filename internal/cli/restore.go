@@ -136,8 +136,10 @@ func (r *restore) stage() (err error) {
 			return err
 		}
 	}
-	r.volumes, err = backup.Stage(r.Staged(), r.contents)
-	return err
+	if r.volumes, err = backup.Stage(r.Staged(), r.contents); err != nil || r.contents.State == nil || !r.isOwnCluster() {
+		return err
+	}
+	return backup.InPlace(r.Staged(), r.dir)
 }
 
 // isOwnCluster reports whether the box and the staged backup have the same CAs, or had them once.
@@ -224,6 +226,9 @@ func (r *restore) steps() (steps []string) {
 	}
 	if r.inEtcd || r.aside != "" && etcd.Owns(datadir.Store(r.aside)) {
 		steps = append(steps, "Stop the other servers, which still use the unchanged state in etcd. Set datastore-endpoint to an etcd without a cluster, or leave it out for the embedded store")
+	}
+	if r.aside == "" && !r.inEtcd {
+		steps = append(steps, "Stop the old servers if they still run; otherwise this one gives way to them, and takes no writes")
 	}
 	if r.service == nil {
 		steps = append(steps, "Start the server: skiff install, or skiff server (with --datastore-endpoint to keep the state in etcd)")

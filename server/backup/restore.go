@@ -100,6 +100,12 @@ func Stage(dir string, c Contents) (volumes map[string]bool, err error) {
 	return volumes, err
 }
 
+// InPlace records in the staged files that they replace the data directory dir, of a box of the same cluster. The other
+// servers then give way to the restored one, even if they still work.
+func InPlace(staged, dir string) error {
+	return cluster.Inherit(datadir.Store(staged), datadir.Store(dir))
+}
+
 // RestoreUserFiles writes the users' files of a backup to the data directory dir, if own is set: another box's
 // static pods must not run here. It only fills directories that are missing or empty, because the others
 // are newer than the backup, and never changes a file. Those that it leaves out, and that differ from

@@ -77,6 +77,15 @@ func (f *Files) State(rebuild bool) (*fsm.Replica, error) {
 	})
 }
 
+// ledger returns the server's ledger, or a new one for the revision of its state.
+func (f *Files) ledger(revision int64) (*ledger, error) {
+	l, err := readLedger(f.dir)
+	if l == nil && err == nil {
+		l = newLedger(f.Cluster, revision)
+	}
+	return l, err
+}
+
 // Servers returns the latest configuration in the log or the last snapshot. It may not have been
 // committed.
 func (f *Files) Servers() (raft.Configuration, error) {

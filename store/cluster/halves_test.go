@@ -272,6 +272,10 @@ func TestHalvesMeet(t *testing.T) {
 		{"a restore on another box while the others run", "p q r", func(c *servers) {
 			c.restore("s", backup(c.t, c.open["p"]))
 		}},
+		{"a second restore on that box", "p q r", func(c *servers) {
+			c.restore("s", backup(c.t, c.open["p"]))
+			c.restore("s", backup(c.t, c.open["p"]))
+		}},
 		{"a restore of an earlier version's backup", "p", func(c *servers) {
 			var state strings.Builder
 			if err := fsm.AdoptState(&state, strings.NewReader(string(backup(c.t, c.open["p"]))), c.open["p"].Cluster(), 0); err != nil {

@@ -58,11 +58,8 @@ func Recover(ctx context.Context, dir string, network rpc.Network, log *slog.Log
 		}
 	}
 	v := survey{self: files.Node, servers: conf.Servers, insteadOf: insteadOf}
-	if v.ledger, err = readLedger(dir); err != nil {
+	if v.ledger, err = files.ledger(r.Revision); err != nil {
 		return Recovered{}, err
-	}
-	if v.ledger == nil {
-		v.ledger = newLedger(files.Cluster, r.Revision)
 	}
 	v.ledger.Own.Size = max(v.ledger.Own.Size, len(conf.Servers))
 	v.ask(ctx, n)

@@ -154,7 +154,8 @@ func (s *Store) writeSeedLedger() error {
 	}
 	if old, _ := readLedger(s.cfg.Dir); old != nil { // a damaged one is replaced
 		next.outrank(old)
-		next.InPlace = next.InPlace || old.InPlace
+		// A second trial on the same box must not stop the cluster either.
+		next.InPlace = (next.InPlace || old.InPlace) && !old.Own.Disowned
 	}
 	return next.write(s.cfg.Dir)
 }
@@ -186,10 +187,19 @@ func WriteStateIn(w io.Writer, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
+	conf, err := files.Servers()
+	if err != nil {
+		return err
+	}
 	state, err := files.State(false)
 	if err != nil {
 		return err
 	}
-	_, err = fsm.WriteState(w, state.State, files.Cluster)
+	l, err := files.ledger(state.State.Revision())
+	if err == nil {
+		next := l.successor(state.State.Revision(), peersOf(conf.Servers))
+		next.Restored = true
+		_, err = writeSeed(w, next, state.State, files.Cluster)
+	}
 	return errors.Join(err, state.Close())
 }
