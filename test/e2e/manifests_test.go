@@ -146,13 +146,13 @@ func TestLinkedManifest(t *testing.T) {
 	}
 	write(t, filepath.Join(directory(t, h, "manifests"), "newer.yaml"), shopManifest)
 	h.Skiff("backup", "restore", file, "--backup-passphrase-file", key)
-	if got, err := os.ReadFile(link); string(got) != appManifest {
-		t.Errorf("restored %q: %v", got, err)
-	}
 	h.Start("--disable-agent")
 	applyMarker(t, h, "restored")
 	if now := objects(); now != before {
 		t.Errorf("the objects were %s, and are %s", before, now)
+	}
+	if got := h.Skiff("manifest", "export", "apps/app.yaml"); got != appManifest {
+		t.Errorf("exported %q", got)
 	}
 	awaitOutput(t, h, "stale copy of the manifest newer.yaml", "status")
 }
