@@ -8,6 +8,7 @@ import (
 	"skiff/internal/datadir"
 	"skiff/internal/helmchart"
 	"skiff/internal/memory"
+	"skiff/internal/mounts"
 	"skiff/runtime/payload"
 	"skiff/server/controllers/definitions"
 	"skiff/server/controllers/helm"
@@ -15,8 +16,9 @@ import (
 
 // makeChartsDir creates the directory that users copy archives to. Only they need it.
 func (c *Config) makeChartsDir() {
-	if !c.Disabled("helm-controller") {
-		_ = os.MkdirAll(filepath.Join(c.DataDir, datadir.StaticDir, "charts"), 0o700)
+	dir := filepath.Join(c.DataDir, datadir.StaticDir, "charts")
+	if !c.Disabled("helm-controller") && mounts.CheckPresent(dir) == nil {
+		_ = os.MkdirAll(dir, 0o700)
 	}
 }
 

@@ -6,11 +6,15 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"skiff/agent/kubelet/rootdir"
 	"skiff/internal/datadir"
 	"skiff/internal/distribution"
 	"skiff/internal/hostnet"
+	"skiff/internal/mounts"
 	"skiff/internal/wellknown"
 	"skiff/proxy/overlay"
 	"skiff/runtime/containerd"
@@ -38,7 +42,7 @@ func FollowMove(dir *datadir.Dir) error {
 			return fmt.Errorf("it was moved from %s while it was in use: %w", last.Path, err)
 		}
 		defer host.Close()
-		stopped, err := stopContainers(context.Background(), now.Path, last.Path, was)
+		stopped, err := stopContainers(context.Background(), now.Path, last.Path, was, podDirsOfCopies(now.Path)...)
 		if stopped {
 			slog.Warn("stopped the containers that still ran from the old place of the data directory; if it was copied, what they have written since is only in the old copy", "from", last.Real, "to", now.Real)
 		}
@@ -50,6 +54,22 @@ func FollowMove(dir *datadir.Dir) error {
 	return nil
 }
 
+// podDirsOfCopies returns the directories in which volumes of this data directory's pods are mounted. The old copy may have
+// been renamed, and whoever deletes it must not delete the files of a network volume through it.
+func podDirsOfCopies(dataDir string) (dirs []string) {
+	points, _ := mounts.At("/") // Purge reports the error
+	pods, _ := os.ReadDir(filepath.Join(dataDir, "pods"))
+	for _, pod := range pods {
+		for _, point := range points {
+			if old, _, ok := strings.Cut(point, "/pods/"+pod.Name()+"/"); ok && datadir.IsPodDir(pod.Name()) {
+				dirs = append(dirs, old+"/pods")
+			}
+		}
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
 // StopContainers stops all containers of a data directory that no process uses, and removes their mounts and networks.
 // It deletes nothing in the directory.
 func StopContainers(ctx context.Context, dataDir string) error {
@@ -57,9 +77,11 @@ func StopContainers(ctx context.Context, dataDir string) error {
 	return err
 }
 
-// stopContainers stops the containers that an instance has started when dataDir was at another path, from.
-func stopContainers(ctx context.Context, dataDir, from string, in instance.Instance) (stopped bool, err error) {
+// stopContainers stops the containers that an instance has started when dataDir was at another path, from. It also
+// unmounts what is in podDirs.
+func stopContainers(ctx context.Context, dataDir, from string, in instance.Instance, podDirs ...string) (stopped bool, err error) {
 	c := containerd.PurgeOf(dataDir, from, in)
+	c.Volumes = append(c.Volumes, podDirs...)
 	c.Shared, c.Keep = distribution.Exists(), []string{c.Root}
 	if in.RunDir() == instance.Of(dataDir).RunDir() {
 		c.Keep = append(c.Keep, c.Run) // it has the state of this process

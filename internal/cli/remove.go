@@ -212,7 +212,9 @@ func (r *remover) removeOutside() error {
 }
 
 func (r *remover) report(ctx context.Context, w io.Writer) {
-	if r.marker == nil {
+	if r.marker == nil && r.deleteData {
+		fmt.Fprintf(w, "%s had no server or agent; deleted the volumes and backups that were kept, if any\n", r.dir)
+	} else if r.marker == nil {
 		fmt.Fprintf(w, "%s had no server or agent; removed leftovers elsewhere\n", r.dir)
 	} else {
 		fmt.Fprintf(w, "removed %s and everything that ran from it\n", r.what)

@@ -8,16 +8,48 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"skiff/internal/mounts"
 	"skiff/internal/rmtree"
 )
 
 // Saved returns the relative paths of the backups in a directory, of the passphrases of uninstalled clusters, and of the
 // state that a restore or a rejoin has replaced.
-func Saved(dir string) []string { return find(dir, saved...) }
+func Saved(dir string) []string {
+	return slices.DeleteFunc(find(dir, saved...), func(name string) bool { return len(filesOf(dir, name)) == 0 })
+}
+
+// filesOf returns what Skiff has made of an entry of Saved. Replaced state has whole folders of the data directory, with
+// any files of the user in them.
+func filesOf(dir, name string) []string {
+	if filepath.Dir(name) != ReplacedDir {
+		return []string{name}
+	}
+	return in(name, find(filepath.Join(dir, name), slices.Concat(state, []string{TokenFile, markerName, "from-backup"})...)...)
+}
 
 // RemoveSaved deletes what Saved returns, except for what is in the folders that keep names.
-func RemoveSaved(dir string, keep ...string) error { return removeAll(dir, Saved(dir), keep) }
+func RemoveSaved(dir string, keep ...string) error {
+	var errs []error
+	for _, name := range Saved(dir) {
+		errs = append(errs, removeAll(dir, filesOf(dir, name), keep))
+		if filepath.Dir(name) == ReplacedDir {
+			removeFolders(filepath.Join(dir, name), nil)
+			_ = unix.Rmdir(filepath.Join(dir, name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// removeFolders removes Skiff's folders, unless keep names them, or they have files, or are links or mount points.
+func removeFolders(dir string, keep []string) {
+	for _, name := range slices.Backward(folders(dir)) {
+		if !slices.Contains(keep, name) {
+			_ = unix.Rmdir(filepath.Join(dir, name))
+		}
+	}
+}
 
 // Remove deletes the state of a server or an agent, and then the marker, so that a run that fails can be repeated. It
 // keeps what Saved returns, volumes, and everything that Skiff has not made. Without a marker, m is nil, and there is no
@@ -38,14 +70,10 @@ func Remove(dir string, m *Marker, beforeKeys func() error) error {
 		}
 		found = slices.Concat(m.Found, m.Foreign)
 	}
-	for _, name := range slices.Backward(folders(dir)) {
-		if info, err := os.Lstat(filepath.Join(dir, name)); err == nil && info.IsDir() && !slices.Contains(found, name) {
-			_ = os.Remove(filepath.Join(dir, name)) // fails if it has files, or is a mount point
-		}
-	}
+	removeFolders(dir, found)
 	last := find(dir, "lock")
 	if m != nil || isEmpty(markerFile(dir)) {
-		last = append(find(dir, "version"), last...)
+		last = append(find(dir, markerName), last...)
 	}
 	return removeAll(dir, last, nil)
 }

@@ -119,6 +119,18 @@ func TestRemoveWithoutProof(t *testing.T) {
 	wantOnly(t, dir, "containerd/io.containerd.content.v1.content/blobs/a")
 }
 
+// TestRemoveSaved checks that the user's files stay, also those that a restore has moved aside with their folder.
+func TestRemoveSaved(t *testing.T) {
+	const one, two = "replaced/20260101T000000Z/", "replaced/20260101T000000Z-2/"
+	dir, mine := t.TempDir(), []string{"backups/phone.skiff", one + "store/mine", "replaced/parts/token"}
+	put(t, dir, mine...)
+	put(t, dir, "backups/box_0a1b2c3d_007_20260101T000000Z.skiff", one+"store/raft/journal.0", one+"version", two+"pki/server-ca.key", two+"from-backup/manifests/a")
+	if err := datadir.RemoveSaved(dir); err != nil || len(datadir.Saved(dir)) > 0 {
+		t.Errorf("%v, left: %q", err, datadir.Saved(dir))
+	}
+	wantOnly(t, dir, mine...)
+}
+
 // TestNamesTaken checks that a first start does not adopt what it would overwrite or delete.
 func TestNamesTaken(t *testing.T) {
 	for _, file := range []string{

@@ -133,6 +133,10 @@ func TestUninstallKeepsData(t *testing.T) {
 		t.Error("--delete-data has kept the volume")
 	}
 	for _, file := range mine {
+		// The restore may have moved the store's folder aside.
+		if moved, _ := filepath.Glob(strings.Replace(file, "/store/", "/replaced/*/store/", 1)); len(moved) == 1 {
+			file = moved[0]
+		}
 		if err := os.Remove(file); err != nil {
 			t.Error(err)
 		}
@@ -159,8 +163,9 @@ func TestMoveDataDir(t *testing.T) {
 			useNewPath(t, h, ssd)
 			return card
 		},
-		"rename and link": func(t *testing.T, h *host.Host, ssd string) string {
-			mustRun(t, "mv", h.DataDir, ssd)
+		"copy and link": func(t *testing.T, h *host.Host, ssd string) string {
+			mustRun(t, "cp", "-a", h.DataDir, ssd)
+			mustRun(t, "mv", h.DataDir, h.DataDir+".old") // with its mounts: the host cannot be removed if they stay
 			mustRun(t, "ln", "-s", ssd, h.DataDir)
 			return ""
 		},
