@@ -3,6 +3,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -129,4 +130,24 @@ func TestHalvesMeet(t *testing.T) {
 	if err := p.Wait(); err != nil {
 		t.Errorf("the uninstalled server: %v", err)
 	}
+}
+
+// TestRestoreBesideCluster restores a backup on another box while the cluster runs, as a trial would.
+func TestRestoreBesideCluster(t *testing.T) {
+	t.Parallel()
+	lan := host.NewNetwork(t)
+	first, other := host.New(t, host.Config{Network: lan, NodeName: "box"}), host.New(t, host.Config{Network: lan, NodeName: "box"})
+	first.Start("--disable-agent")
+	file, key := filepath.Join(first.Dir, "backup"), filepath.Join(first.Dir, "passphrase")
+	first.Skiff("backup", "save", file)
+	write(t, key, first.Skiff("backup", "passphrase"))
+	other.Skiff("backup", "restore", file, "--backup-passphrase-file", key)
+	other.Launch("--disable-agent")
+	half := awaitSuperseded(t, other, first)
+	first.Kubectl("create", "configmap", "x")
+
+	other.Stop()
+	other.Start("--disable-agent", "--recover", "--instead-of", half)
+	awaitSuperseded(t, first, other)
+	other.Kubectl("create", "configmap", "x")
 }

@@ -12,6 +12,7 @@ import (
 	"skiff/internal/datadir"
 	"skiff/internal/runstate"
 	"skiff/internal/version"
+	"skiff/server/membership"
 )
 
 // patience is how long a start can go without any progress. On a slow SD card, a step can take more
@@ -46,6 +47,10 @@ func (i *installation) follow(ctx context.Context) (err error) {
 		}
 		if reason := failed(s); reason != "" {
 			err = fmt.Errorf("skiff %s does not start: %s%s", i.Role, reason, i.lastWords())
+			return true
+		}
+		if superseded := membership.Superseded(i.path(i.DataDir)); superseded != nil { // it would never be ready
+			err = superseded
 			return true
 		}
 		if len(s.Steps) != steps {

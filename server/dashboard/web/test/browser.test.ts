@@ -93,6 +93,19 @@ describe("the dashboard", () => {
     await Promise.all([page.waitForEvent("download"), confirm("Download a backup")]);
   });
 
+  it("says when another half of the cluster has superseded this one", async () => {
+    const why = "this server takes no writes: run skiff rejoin server";
+    await page.evaluate(`window.realFetch = fetch; window.fetch = async (...args) => {
+      const r = await realFetch(...args);
+      return new Response(r.body, { status: r.status, headers: [...r.headers, ["Skiff-Superseded", "${why}"]] });
+    }; 0`);
+    await go("nodes");
+    await go("cluster");
+    await see(why);
+    await page.evaluate("window.fetch = realFetch; 0");
+    await page.getByText(why).waitFor({ state: "detached" });
+  });
+
   it("follows and searches the logs of all pods, as text", async () => {
     await go(`${wiki}/logs`);
     await page.getByText("<img src=x onerror=alert(1)>").nth(1).waitFor();
