@@ -20,6 +20,7 @@ import (
 	"skiff/internal/cli/install"
 	"skiff/internal/datadir"
 	"skiff/internal/hostnet"
+	"skiff/internal/initsystem"
 	"skiff/internal/pki"
 	"skiff/server"
 	"skiff/server/membership"
@@ -342,7 +343,7 @@ func resumeDemotion(c *cli.Context, dir string) {
 	}
 	var err error
 	if j.replacing, err = beginReplacing(c.Context, dir); err == nil {
-		j.status.Running = false // the service is this process
+		j.service, j.status = nil, initsystem.Status{} // the service is this process
 		err = j.run(c.Context)
 	}
 	if err != nil {

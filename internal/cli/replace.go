@@ -69,15 +69,17 @@ func beginReplacing(ctx context.Context, dir string) (*replacing, error) {
 // stop stops the server or agent. Its containers keep running.
 func (r *replacing) stop(ctx context.Context) error {
 	r.stopped = true
-	if r.status.Running {
-		return r.service.record.Pause(ctx, r.service.system)
+	if r.owner != nil && !r.status.Running {
+		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+		defer cancel()
+		if err := r.owner.Stop(ctx); err != nil {
+			return err
+		}
 	}
-	if r.owner == nil {
+	if r.service == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
-	defer cancel()
-	return r.owner.Stop(ctx)
+	return r.service.record.Pause(ctx, r.service.system) // also if it is between two failed starts
 }
 
 // commit makes the staged files the state of the stopped box, and calls then while the directory is still
