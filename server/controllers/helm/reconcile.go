@@ -96,7 +96,7 @@ func (r *reconciler) deploy(ctx context.Context, chart *helmchart.Chart) (time.D
 		return wait, err
 	}
 	if known != nil && known.Namespace != release.Namespace {
-		r.event(chart, corev1.EventTypeWarning, "ReleaseLeft", fmt.Sprintf("The earlier release in the namespace %s is still installed; remove it with Helm", known.Namespace))
+		r.event(chart, corev1.EventTypeWarning, "ReleaseLeft", fmt.Sprintf("The earlier release in the namespace %s is still installed; `helm uninstall` removes it, and deletes the volume claims in its templates", known.Namespace))
 	}
 	return 0, r.reportDeployed(ctx, chart, result.Revision)
 }

@@ -41,7 +41,7 @@ func (c *cluster) deploy(ctx context.Context) (*helmchart.Revision, error) {
 	}
 	next, reason := c.plan(last)
 	if next == nil {
-		return nil, helmchart.Fail("Aborted", "the release is %s, and failurePolicy is abort: change that, or use `helm rollback` or `helm uninstall`. %s", last.Info.Status, last.Info.Description)
+		return nil, helmchart.Fail("Aborted", "the release is %s, and failurePolicy is abort: change that, or use `helm rollback`. %s", last.Info.Status, last.Info.Description)
 	}
 	values, err := mergeValues(c.release)
 	if err != nil {
