@@ -523,3 +523,14 @@ func TestSourceIsRemembered(t *testing.T) {
 		}
 	}
 }
+
+// TestSuperseded checks that an installation does not wait for a server that takes no writes, but says why.
+func TestSuperseded(t *testing.T) {
+	b := newBox(t)
+	b.mustInstall("v1", with(server))
+	b.write(dataDir+"/store/branches.json", `{"own":{"id":"OLD"},"rivals":[{"id":"NEW","generation":1,"servers":["p:6443"]}]}`)
+	b.slow = "v2"
+	if _, err := b.install("v2"); err == nil || !strings.Contains(err.Error(), "skiff rejoin server --server https://p:6443") {
+		t.Errorf("error %v", err)
+	}
+}
