@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -118,7 +119,7 @@ func (c cascades) addOwners(ctx context.Context, o objects, child metav1.Object,
 		if m.Scope.Name() == meta.RESTScopeNameNamespace {
 			id.namespace = child.GetNamespace()
 		}
-		// Tenants write these references, and a name that no object can have must not stop the pruning.
+		// Tenants write these references, and one to a name or kind that no object can have must not stop the pruning.
 		if _, visited := c[id]; visited || len(content.IsPathSegmentName(id.name)) > 0 {
 			continue
 		}
@@ -128,7 +129,7 @@ func (c cascades) addOwners(ctx context.Context, o objects, child metav1.Object,
 			c.add(identity{GroupKind: definitionKind, name: m.Resource.GroupResource().String()}, victim)
 			err = c.addOwners(ctx, o, owner, victim)
 		}
-		if err != nil {
+		if err != nil && !apierrors.IsMethodNotSupported(err) {
 			return err
 		}
 	}
