@@ -386,6 +386,7 @@ func (cp *controlPlane) run(ctx context.Context, listener net.Listener, observer
 		defer close(apiDown)
 		return cp.api.Serve(apiCtx, listener, cp.cfg.API.TLS.Apply(tlsConfig(cp.serving, cp.state.network)))
 	})
+	caller := ctx
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
 		select {
@@ -405,6 +406,11 @@ func (cp *controlPlane) run(ctx context.Context, listener net.Listener, observer
 		return cp.awaitReady(ctx, observer)
 	})
 	err := group.Wait()
+	if err != nil && caller.Err() != nil && errors.Is(context.Cause(ctx), context.Cause(caller)) {
+		// The order to stop came first. What was still starting may find an informer that has stopped.
+		slog.Debug("a component has failed while the server stopped", "err", err)
+		err = nil
+	}
 	cp.events.Close()
 	stopAPI()
 	cp.tunnels.Close()

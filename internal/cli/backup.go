@@ -21,6 +21,7 @@ import (
 	"skiff/internal/atomicfile"
 	"skiff/internal/mounts"
 	"skiff/internal/pki"
+	"skiff/internal/printable"
 	"skiff/server/backup"
 )
 
@@ -123,7 +124,7 @@ func saveBackup(c *cli.Context) error {
 		return fmt.Errorf("backup save: the backup is incomplete: %w", err)
 	}
 	if file != "-" {
-		fmt.Fprintf(c.App.Writer, "Saved %s, %s.\n", file, bytesText(size))
+		fmt.Fprintf(c.App.Writer, "Saved %s, %s.\n", file, printable.Bytes(size))
 	}
 	if request.Passphrase == "" {
 		fmt.Fprintln(c.App.ErrWriter, "skiff: restoring it on another box requires the output of `skiff backup passphrase`; store that elsewhere")
@@ -158,7 +159,7 @@ func writeBackups(w io.Writer, place backup.Storage, list []backup.ArchiveInfo, 
 	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "SERVER\tAGE\tSIZE\tREVISION\tFILE")
 	for _, b := range list {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\n", b.Node, duration.HumanDuration(now.Sub(b.Time)), bytesText(b.Size), b.Revision, place.URL(b.Name))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\n", b.Node, duration.HumanDuration(now.Sub(b.Time)), printable.Bytes(b.Size), b.Revision, place.URL(b.Name))
 	}
 	return table.Flush()
 }
@@ -252,18 +253,6 @@ func verifyBackup(c *cli.Context) error {
 	}
 	h := a.Header
 	fmt.Fprintf(c.App.Writer, "Made by server %s at %s, with skiff %s (Kubernetes %s).\n%d objects of %s at revision %d, %d files.\n",
-		h.Node, h.Time.Format(time.RFC3339), h.Skiff, h.Kubernetes, state.Keys, bytesText(state.Bytes), state.Revision, len(a.Files))
+		h.Node, h.Time.Format(time.RFC3339), h.Skiff, h.Kubernetes, state.Keys, printable.Bytes(state.Bytes), state.Revision, len(a.Files))
 	return nil
-}
-
-// bytesText formats a size for people.
-func bytesText(n int64) string {
-	switch {
-	case n >= 10<<20:
-		return fmt.Sprintf("%d MiB", n>>20)
-	case n >= 1<<20:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	default:
-		return fmt.Sprintf("%d KiB", (n+1023)>>10)
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/urfave/cli/v2"
 
+	"skiff/internal/printable"
 	"skiff/store/etcd"
 	"skiff/store/offline"
 )
@@ -60,7 +61,7 @@ func writeReport(w io.Writer, r *offline.Report) error {
 		fmt.Fprintf(table, "log\t%d entries, %d to %d%s\n", l.Last-l.First+1, l.First, l.Last, between(l.FirstWritten, l.LastWritten))
 	}
 	if l.Snapshot > 0 {
-		fmt.Fprintf(table, "snapshot\tof entry %d, %s\n", l.Snapshot, bytesText(l.SnapshotBytes))
+		fmt.Fprintf(table, "snapshot\tof entry %d, %s\n", l.Snapshot, printable.Bytes(l.SnapshotBytes))
 	}
 	for _, s := range l.Servers {
 		fmt.Fprintf(table, "votes\t%s at %s%s\n", s.ID, s.Address, map[bool]string{true: " (standby)"}[s.Suffrage != raft.Voter])
@@ -73,7 +74,7 @@ func writeReport(w io.Writer, r *offline.Report) error {
 	} {
 		fmt.Fprintf(table, "\t\t\n%s\n", part.title)
 		for _, s := range part.list {
-			fmt.Fprintf(table, "%s\t%d\t%s\n", s.Name, s.Count, bytesText(s.Bytes))
+			fmt.Fprintf(table, "%s\t%d\t%s\n", s.Name, s.Count, printable.Bytes(s.Bytes))
 		}
 	}
 	return table.Flush()

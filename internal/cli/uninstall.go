@@ -163,12 +163,17 @@ func confirm(c *cli.Context, data kept, what string, owner *datadir.Owner) error
 		}
 		fmt.Fprintf(c.App.Writer, "%s:\n  %s\n", fate, strings.Join(lines, "\n  "))
 	}
-	fmt.Fprint(c.App.Writer, "Type yes to continue: ")
-	answer, err := bufio.NewReader(os.Stdin).ReadString('\n')
-	if err != nil || strings.TrimSpace(answer) != "yes" {
+	if !typesYes(c) {
 		return errors.New("uninstall: nothing was removed")
 	}
 	return nil
+}
+
+// typesYes asks the user at the terminal to confirm what was printed.
+func typesYes(c *cli.Context) bool {
+	fmt.Fprint(c.App.Writer, "Type yes to continue: ")
+	answer, err := bufio.NewReader(os.Stdin).ReadString('\n')
+	return err == nil && strings.TrimSpace(answer) == "yes"
 }
 
 // stopTimeout is longer than the 10 s that a server or an agent may take.

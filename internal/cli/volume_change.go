@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
@@ -138,8 +137,8 @@ func purgeVolumes(c *cli.Context) error {
 		if !isTerminal(os.Stdin) {
 			return usagef("volume purge: there is no terminal to ask for confirmation; pass --yes to erase these volumes for good")
 		}
-		fmt.Fprint(c.App.Writer, "This erases these volumes for good. Type yes to continue: ")
-		if answer, err := bufio.NewReader(os.Stdin).ReadString('\n'); err != nil || strings.TrimSpace(answer) != "yes" {
+		fmt.Fprintln(c.App.Writer, "This erases these volumes for good.")
+		if !typesYes(c) {
 			return errors.New("volume purge: nothing was erased")
 		}
 	}

@@ -268,4 +268,5 @@ func TestVolumeDisk(t *testing.T) {
 	k.apply(diaryApp("shop", "local"))
 	k.awaitDiary("shop", 2)
 	k.awaitDiary("new", 1)
+	k.Stop()
 }

@@ -21,11 +21,11 @@ import (
 	"skiff/server/reconcile/nodes"
 )
 
-// The time between attempts while a node copies a volume, while the namespace has too much in the trash, and
+// The time between attempts while a node copies a volume, while it cannot create one, and
 // while k3s' own provisioner is installed.
 const (
 	copyPoll  = 2 * time.Second
-	trashPoll = 10 * time.Second
+	nodePoll  = 10 * time.Second
 	rivalPoll = time.Minute
 )
 
@@ -195,11 +195,11 @@ func (r *reconciler) failed(ctx context.Context, claim *corev1.PersistentVolumeC
 	if errors.As(cause, &hopeless) {
 		return reconcile.Result{}, nil
 	}
-	if volumeapi.StatusOf(cause) == volumeapi.StatusTrashFull {
-		return reconcile.Result{RequeueAfter: trashPoll}, nil
-	}
-	if volumeapi.StatusOf(cause) != volumeapi.StatusRefused {
+	if status := volumeapi.StatusOf(cause); status == 0 {
 		return reconcile.Result{}, cause
+	} else if status != volumeapi.StatusRefused {
+		// Nothing in the cluster changes when somebody mounts the disk, or purges its trash.
+		return reconcile.Result{RequeueAfter: nodePoll}, nil
 	}
 	patch := fmt.Sprintf(`{"metadata":{"resourceVersion":%q,"annotations":{%q:null}}}`, claim.ResourceVersion, volume.AnnSelectedNode)
 	_, err := r.client.CoreV1().PersistentVolumeClaims(claim.Namespace).Patch(ctx, claim.Name, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
