@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -246,9 +247,10 @@ func (k *Kubelet) makeManagers() {
 	k.certificates = podcertificate.New(podcertificate.Config{Client: k.deps.Client, Node: k.node.get, Changed: changed, Warn: node.Warn, Log: k.log})
 	k.localVolumes = localvolume.New(localvolume.Config{
 		Options: k.cfg.Volumes, DataDir: k.cfg.DataDir, Node: k.cfg.NodeName, Log: k.log,
-		InUse: func(path string) bool { return k.volumes.InUse(path) },
+		InUse:        func(path string) bool { return k.volumes.InUse(path) },
+		DiskPressure: func() bool { return slices.Contains(k.eviction.Conditions(), corev1.NodeDiskPressure) },
 		Warn: func(reason, message string) {
-			k.log.Warn("local volumes need attention", "reason", reason, "message", message)
+			k.log.Warn(message, "reason", reason)
 			k.events.node(corev1.EventTypeWarning, reason, message)
 		},
 	})

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/component-helpers/storage/volume"
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/volumeapi"
@@ -45,7 +46,7 @@ func (s *Server) undelete(ctx context.Context, v *found, o Order) (any, error) {
 	case !o.Replace && existing.Spec.VolumeName == "" && v.object != nil && v.claimKey() == to.String() && !v.isReleased():
 		return Outcome{fmt.Sprintf("claim %s, which the application has created, to be bound", to)}, nil
 	case !o.Replace:
-		return nil, refuse("claim %s exists; nothing was changed. Add --as %s-old to get the volume under another name, or --replace to restart that claim's pods with it; its present volume then goes to the trash", to, to)
+		return nil, refuse("claim %s exists, so nothing was changed: add --as %s-old to get the volume under another name, or --replace to move that claim's present volume to the trash and restart its pods", to, to)
 	default:
 		if err := s.checkReplaceable(ctx, existing); err != nil {
 			return nil, err
@@ -136,7 +137,7 @@ func (s *Server) checkReplaceable(ctx context.Context, claim *corev1.PersistentV
 	if trashed, err := s.goesToTrash(ctx, pv); err != nil || trashed && !volumeapi.IsEphemeral(claim) {
 		return err
 	}
-	return refuse("the present volume of claim %s/%s would be erased for good; nothing was changed. Use --as, or set the reclaim policy of PersistentVolume %s to Retain", claim.Namespace, claim.Name, pv.Name)
+	return refuse("the present volume of claim %s/%s would be erased for good, so nothing was changed: use --as, or set the reclaim policy of PersistentVolume %s to Retain", claim.Namespace, claim.Name, pv.Name)
 }
 
 // goesToTrash reports whether a volume can be undeleted after it has been reclaimed.
@@ -175,6 +176,7 @@ func newClaim(name types.NamespacedName, v *found, last *corev1.PersistentVolume
 	}}
 	if last != nil {
 		c.Spec = last.Spec
+		c.Spec.StorageClassName = ptr.To(volume.GetPersistentVolumeClaimClass(last)) // it may be in an annotation
 	}
 	// Helm and others know their objects by these.
 	if last != nil && last.Namespace == name.Namespace && last.Name == name.Name {

@@ -35,14 +35,14 @@ func claim(name, volume string) *corev1.PersistentVolumeClaim {
 	return c
 }
 
-func volume(name string, node *corev1.Node, phase corev1.PersistentVolumePhase) *corev1.PersistentVolume {
+func newVolume(name string, node *corev1.Node, phase corev1.PersistentVolumePhase) *corev1.PersistentVolume {
 	v := volumeapi.NewVolume(name, claim("data", name), node, "/volumes/"+name)
 	v.Status.Phase = phase
 	return v
 }
 
 func TestCompare(t *testing.T) {
-	bound, released := volume("pv", box, corev1.VolumeBound), volume("pv", box, corev1.VolumeReleased)
+	bound, released := newVolume("pv", box, corev1.VolumeBound), newVolume("pv", box, corev1.VolumeReleased)
 	has := func(v ...volumeapi.Volume) answer { return answer{Inventory: volumeapi.Inventory{Volumes: v}} }
 	for what, test := range map[string]struct {
 		node          answer
@@ -62,7 +62,7 @@ func TestCompare(t *testing.T) {
 		"not on the disk":           {node: has(), before: bound, after: bound, want: "[Missing]", problems: 1},
 		"disk missing":              {node: answer{Inventory: volumeapi.Inventory{Incomplete: true}}, before: bound, after: bound, want: "[Unknown]"},
 		"node silent":               {node: answer{err: errors.New("timeout")}, before: bound, after: bound, want: "[Unknown]"},
-		"another node's, or copied": {node: has(live), before: volume("pv", other, corev1.VolumeBound), after: volume("pv", other, corev1.VolumeBound), want: "[Unknown]"},
+		"another node's, or copied": {node: has(live), before: newVolume("pv", other, corev1.VolumeBound), after: newVolume("pv", other, corev1.VolumeBound), want: "[Unknown]"},
 	} {
 		o := objects{map[string]*corev1.PersistentVolume{}, map[string]*corev1.PersistentVolume{}, map[string]bool{"pv": test.awaited}}
 		if o.before["pv"] = test.before; test.after != nil {
@@ -105,7 +105,7 @@ func post(n *fakeNode, client *fake.Clientset, order, more string) (int, string)
 
 // TestRefusals checks that an order which does not fit changes nothing.
 func TestRefusals(t *testing.T) {
-	bound, ofCSI := volume("pv", box, corev1.VolumeBound), volume("new", box, corev1.VolumeBound)
+	bound, ofCSI := newVolume("pv", box, corev1.VolumeBound), newVolume("new", box, corev1.VolumeBound)
 	ofCSI.Annotations = nil
 	for what, test := range map[string]struct {
 		order, more string
@@ -119,11 +119,11 @@ func TestRefusals(t *testing.T) {
 		"purge a restored volume":   {order: "purge", stored: trashed, objects: []runtime.Object{bound}, want: "not in the trash"},
 		"delete a bound volume":     {order: "delete", stored: live, objects: []runtime.Object{bound}, want: "not orphaned"},
 		"take a bound volume":       {order: "undelete", more: `,"as":"thief/data"`, stored: live, objects: []runtime.Object{bound}, want: "claim shop/data has it"},
-		"volume of another node":    {order: "undelete", stored: live, objects: []runtime.Object{volume("pv", other, corev1.VolumeAvailable)}, want: "is not that of the directory"},
+		"volume of another node":    {order: "undelete", stored: live, objects: []runtime.Object{newVolume("pv", other, corev1.VolumeAvailable)}, want: "is not that of the directory"},
 		"invalid claim":             {order: "undelete", more: `,"as":"data"`, stored: trashed, want: "expected NAMESPACE/NAME"},
 		"existing claim":            {order: "undelete", stored: trashed, objects: []runtime.Object{claim("data", "")}, want: "claim shop/data exists"},
 		"replace a CSI volume":      {order: "undelete", more: `,"replace":true`, stored: trashed, objects: []runtime.Object{claim("data", "new"), ofCSI}, want: "erased for good"},
-		"replace where no trash is": {order: "undelete", more: `,"replace":true`, stored: live, noTrash: true, objects: []runtime.Object{claim("data", "new"), volume("new", box, corev1.VolumeBound)}, want: "erased for good"},
+		"replace where no trash is": {order: "undelete", more: `,"replace":true`, stored: live, noTrash: true, objects: []runtime.Object{claim("data", "new"), newVolume("new", box, corev1.VolumeBound)}, want: "erased for good"},
 	} {
 		n := &fakeNode{Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{test.stored}, NoTrash: test.noTrash}}
 		client := fake.NewClientset(append(test.objects, box)...)
@@ -143,7 +143,7 @@ func TestRefusals(t *testing.T) {
 
 // TestHostileRecord checks that a node cannot have the server create objects for anything but its own directory.
 func TestHostileRecord(t *testing.T) {
-	pv, last := volume("secrets", other, corev1.VolumeBound), claim("data", "secrets")
+	pv, last := newVolume("secrets", other, corev1.VolumeBound), claim("data", "secrets")
 	pv.Spec.PersistentVolumeSource = corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{NodeStageSecretRef: &corev1.SecretReference{Name: "root"}}}
 	last.Namespace, last.Finalizers, last.OwnerReferences = "kube-system", []string{"x"}, []metav1.OwnerReference{{UID: "gone"}}
 	n := &fakeNode{Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{trashed}}, Record: volumeapi.Record{Claim: last, Volume: pv}}

@@ -135,7 +135,7 @@ func TestTrash(t *testing.T) {
 			old := k.awaitVolumes("Deleted", "--deleted", "-n", ns)[0]
 			k.apply(diaryApp(ns, "local"))
 			k.awaitDiary(ns, 1)
-			k.refuses("claim "+ns+"/data exists; nothing was changed", "volume", "undelete", ns+"/data")
+			k.refuses("claim "+ns+"/data exists, so nothing was changed", "volume", "undelete", ns+"/data")
 			k.Skiff("volume", "undelete", ns+"/data", "--replace")
 			k.awaitDiary(ns, 2)
 			replaced := k.awaitVolumes("Deleted", "--deleted", "-n", ns)[0]

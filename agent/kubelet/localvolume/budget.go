@@ -100,7 +100,10 @@ func (s share) excess(disk space, quota int64) string {
 }
 
 // space is the size and the free space of a disk in bytes and in files. inodes is 0 if there is no limit.
-type space struct{ size, free, inodes, freeInodes int64 }
+type space struct {
+	id                             unix.Fsid
+	size, free, inodes, freeInodes int64
+}
 
 func (d directory) space() (space, error) {
 	var st unix.Statfs_t
@@ -108,7 +111,7 @@ func (d directory) space() (space, error) {
 		return space{}, fmt.Errorf("read the free space of %s: %w", d, err)
 	}
 	block := int64(st.Bsize)
-	return space{size: int64(st.Blocks) * block, free: int64(st.Bavail) * block, inodes: int64(st.Files), freeInodes: int64(st.Ffree)}, nil
+	return space{id: st.Fsid, size: int64(st.Blocks) * block, free: int64(st.Bavail) * block, inodes: int64(st.Files), freeInodes: int64(st.Ffree)}, nil
 }
 
 // isShort reports whether the disk is getting full. By default, nodes evict pods somewhat later.

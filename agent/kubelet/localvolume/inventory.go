@@ -50,43 +50,61 @@ func (d *disks) read(dir directory) (live []volumeapi.Volume, trash []entry, err
 	return live, trash, err
 }
 
-// Inventory returns the node's volumes, and what is wrong with its disks and its trash.
+// Inventory returns the node's volumes, and what is wrong with its disks and its trash. Pods do not wait for it.
 func (m *Manager) Inventory() (volumeapi.Inventory, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	inv := volumeapi.Inventory{NoTrash: m.cfg.KeepDeleted < 0}
 	d, err := readDisks(m.cfg.DataDir)
 	if err != nil {
 		return inv, err
 	}
-	problem := func(what, do string) { inv.Problems = append(inv.Problems, volumeapi.Problem{What: what, Do: do}) }
 	for _, dir := range m.dirs {
 		live, trash, err := d.read(dir)
 		if err != nil {
 			what, do, _ := strings.Cut(err.Error(), ": ")
-			problem(what, do)
-			inv.Incomplete = true
+			inv.Incomplete, inv.Problems = true, append(inv.Problems, volumeapi.Problem{What: what, Do: do})
 			continue
 		}
-		inv.Volumes = append(inv.Volumes, live...)
-		clock, bytes := m.clock(dir), int64(0)
+		if inv.Volumes = append(inv.Volumes, live...); len(trash) == 0 {
+			continue
+		}
+		m.mu.Lock()
+		clock := m.clock(dir)
+		m.mu.Unlock()
+		var bytes int64
 		for _, e := range trash {
 			e.Expires, bytes = time.Now().Add(e.left(m.keepDeleted(), clock)), bytes+e.Bytes
 			inv.Volumes = append(inv.Volumes, e.Volume)
 		}
-		if s, err := dir.space(); len(trash) > 0 && err == nil && s.isShort() {
-			problem(fmt.Sprintf("the disk with %s has only %s free, and its trash takes %s", dir, printable.Bytes(s.free), printable.Bytes(bytes)),
-				"see `skiff volume list --deleted`, and make room with `skiff volume purge VOLUME`, which cannot be undone")
+		if s, err := dir.space(); err == nil && (s.isShort() || m.evictsFor(s)) {
+			inv.Problems = append(inv.Problems, volumeapi.Problem{
+				What: fmt.Sprintf("the disk with %s has only %s free, and its trash takes %s", dir, printable.Bytes(s.free), printable.Bytes(bytes)), Do: MakeRoom,
+			})
 		}
 	}
+	inv.Problems = append(inv.Problems, m.trashProblems()...)
+	return inv, nil
+}
+
+// MakeRoom is the advice for a full disk with a trash.
+const MakeRoom = "see `skiff volume list --deleted`, and make room with `skiff volume purge VOLUME`, which cannot be undone"
+
+// evictsFor reports whether the node evicts pods because of this disk.
+func (m *Manager) evictsFor(disk space) bool {
+	own, err := directory(m.cfg.DataDir).space()
+	return err == nil && own.id == disk.id && m.cfg.DiskPressure != nil && m.cfg.DiskPressure()
+}
+
+func (m *Manager) trashProblems() (list []volumeapi.Problem) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, namespace := range slices.Sorted(maps.Keys(m.refusals)) {
 		if r := m.refusals[namespace]; time.Since(r.at) <= refusalAge {
-			problem(r.why, "wait until they expire or, if nobody needs them, run: "+purgeCommand(namespace))
+			list = append(list, volumeapi.Problem{What: r.why, Do: "wait until they expire or, if nobody needs them, run: " + purgeCommand(namespace)})
 		}
 	}
 	if m.sweepErr != nil {
 		first, _, _ := strings.Cut(m.sweepErr.Error(), "\n")
-		problem("the trash cannot be emptied: "+first, "check the disk; the node tries again every minute")
+		list = append(list, volumeapi.Problem{What: "the trash cannot be updated: " + first, Do: "check the disk; the node tries again every minute"})
 	}
-	return inv, nil
+	return list
 }

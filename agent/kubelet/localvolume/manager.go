@@ -36,6 +36,8 @@ type Config struct {
 	DataDir, Node string
 	// InUse reports whether a pod on the node uses the volume.
 	InUse func(path string) bool
+	// DiskPressure reports whether the node evicts pods for lack of disk space. It may be nil.
+	DiskPressure func() bool
 	// Warn reports an event of the node.
 	Warn func(reason, message string)
 	Log  *slog.Logger

@@ -88,7 +88,7 @@ func (m *Manager) sweep(ctx context.Context) time.Duration {
 	defer m.mu.Unlock()
 	err := errors.Join(errs...)
 	if err != nil && m.sweepErr == nil && ctx.Err() == nil {
-		m.cfg.Log.Warn("cannot empty the trash of volumes, retrying", "err", err)
+		m.cfg.Log.Warn("cannot update the trash of volumes, retrying", "err", err)
 	}
 	m.sweepErr = err
 	return next

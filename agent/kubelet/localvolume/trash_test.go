@@ -182,6 +182,21 @@ func TestBudget(t *testing.T) {
 	n.create(third, 1)
 }
 
+func TestDiskPressure(t *testing.T) {
+	n := newNode(t, Options{})
+	n.stop()
+	n.cfg.DiskPressure = func() bool { return true }
+	n.start()
+	path := n.create(volumeapi.Request{Name: name}, 2<<20)
+	if problems := n.inventory().Problems; len(problems) > 0 {
+		t.Errorf("with an empty trash: %+v", problems)
+	}
+	must(t, n.delete(path))
+	if problems := n.inventory().Problems; len(problems) != 1 || !strings.HasSuffix(problems[0].What, "its trash takes 2.0 MiB") {
+		t.Errorf("with a volume in the trash: %+v", problems)
+	}
+}
+
 func TestExcess(t *testing.T) {
 	disk := space{size: 1000, free: 100, inodes: 1000, freeInodes: 100}
 	for what, test := range map[string]struct {

@@ -163,7 +163,7 @@ func node(ctx context.Context, o *Options, r *Report) []Problem {
 		return []Problem{p}
 	}
 	r.Cluster.ReadyNodes = 1
-	return shortages(n, o.Now)
+	return append(shortages(n, o.Now), ownTrash(n, o.Instance.DataDir)...)
 }
 
 // scarce maps conditions of nodes to what is running out. A node with such a condition is ready, but evicts pods and

@@ -97,7 +97,7 @@ func TestServer(t *testing.T) {
 	full.Status.Conditions = append(full.Status.Conditions, corev1.NodeCondition{Type: corev1.NodeDiskPressure, Status: corev1.ConditionTrue, LastTransitionTime: before(time.Minute)},
 		corev1.NodeCondition{Type: corev1.NodeMemoryPressure, Status: corev1.ConditionFalse})
 	objects := map[string]any{
-		"/readyz": "ok",
+		"/readyz": "ok", claimsPath: corev1.PersistentVolumeClaimList{},
 		membership.Path: []membership.Member{
 			{ID: "box", Leader: true, Reachable: true}, {ID: "two", LastSeen: now.Add(-time.Hour)}, {ID: "three", Reachable: true},
 		},

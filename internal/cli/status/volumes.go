@@ -11,6 +11,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/agent/kubelet/localvolume"
+	"skiff/internal/printable"
 	"skiff/internal/volumeapi"
 	"skiff/internal/volumes"
 	"skiff/server/volumeadmin"
@@ -41,6 +43,22 @@ func localVolumes(ctx context.Context, o *Options, r *Report) (list []Problem) {
 		list = append(list, Problem{"the volumes on " + strings.Join(slices.Sorted(maps.Keys(unasked)), ", ") + " cannot be checked", "skiff volume list"})
 	}
 	return list
+}
+
+// ownTrash names the size of an agent's trash if its node is short of disk space.
+func ownTrash(n *corev1.Node, dataDir string) []Problem {
+	pressed := slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeDiskPressure && c.Status == corev1.ConditionTrue
+	})
+	stored, _ := localvolume.Stored(dataDir) // the box's checks report missing disks
+	var bytes int64
+	for _, v := range stored {
+		bytes += v.Bytes
+	}
+	if !pressed || bytes == 0 {
+		return nil
+	}
+	return []Problem{{"the trash of volumes takes " + printable.Bytes(bytes) + " on this box", "on a server: " + localvolume.MakeRoom}}
 }
 
 // claims reports the claims that have been deleted, and only exist until their pods end. The application
