@@ -91,7 +91,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		nodeCtx, cancel := context.WithCancelCause(ctx)
 		a.restart = cancel
 		a.identity.OnNewStore(func() {
-			slog.Info("the cluster was recovered or restored, restarting the node; containers keep running")
+			slog.Info("the API server answers again after a recovery or restore, restarting the node; containers keep running")
 			cancel(errRestart)
 		})
 		err := a.runNode(nodeCtx, dir)
