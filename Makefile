@@ -101,6 +101,18 @@ test-resources: build ## end-to-end tests with cgroup v2, swap, huge pages and N
 test-kill: build ## kill an agent, a server and the helpers of their containers 24 times while pods are created and deleted; needs root
 	SKIFF_KILL_ROUNDS=24 go test ./test/e2e -run 'TestKilled(Helpers)?$$' -v -timeout 30m
 
+.PHONY: test-mistakes
+test-mistakes: build ## take COUNT=200 random sequences of an administrator's steps from SEED, PARALLEL=4 at a time, and check that no data is lost; needs root
+	SKIFF_MISTAKES=$(or $(COUNT),200) SKIFF_MISTAKES_SEED=$(SEED) SKIFF_MISTAKES_SHRINK=20m \
+		go test ./test/e2e/mistakes -count=1 -run TestSequences -v -parallel $(or $(PARALLEL),4) -timeout 6h
+
+.PHONY: test-mistakes-found
+test-mistakes-found: build ## show that test-mistakes finds how commit 50e71b87 deleted a volume after an election; needs root
+	scripts/build-commit 50e71b87 bin/skiff-before
+	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before SKIFF_MISTAKES_SEED=1 SKIFF_MISTAKES_ONLY='^(append leader|apply|restart|kill|elect|backup)' \
+		go test ./test/e2e/mistakes -count=1 -run TestSequences -timeout 20m | tee bin/mistakes-found.log
+	grep -A1 'shrunk to' bin/mistakes-found.log | grep 'a claim that nobody has deleted keeps its volume'
+
 .PHONY: chaos
 chaos: build ## inject failures into a server under load, 10 times each: kill, stop, full disk, power failure, wrong clock, slow disk; needs root
 	SKIFF_CHAOS_ROUNDS=10 go test ./test/e2e -run 'TestChaos$$|TestSlowDisk$$' -v -timeout 60m

@@ -19,6 +19,12 @@ func (h *Host) LaunchAgent(server *Host, flags ...string) {
 // returns when it has reported that it is ready.
 func (h *Host) ResumeAgent(flags ...string) {
 	h.t.Helper()
-	h.launch("agent", flags)
+	h.RelaunchAgent(flags...)
 	h.AwaitReady()
+}
+
+// RelaunchAgent runs `skiff agent` with only these flags, and does not wait.
+func (h *Host) RelaunchAgent(flags ...string) {
+	h.t.Helper()
+	h.launch("agent", flags)
 }
