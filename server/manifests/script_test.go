@@ -56,6 +56,7 @@ import (
 //	backup, restore          save the stored files and records, and set them back; no server may run
 //	settle                   do to the folders what a restore does
 //	cluster ID               give the cluster another identifier, and forget its files
+//	fail NAME                let the next write about a file fail
 //	leave                    remove the server from the cluster
 //	unstore NAME             skiff manifest remove
 //	list FILE                compare the result of skiff manifest list
@@ -93,6 +94,7 @@ type script struct {
 	stopLeader func()
 	changed    atomic.Pointer[chan struct{}]
 	backup     []store.Item
+	failing    failingStore
 }
 
 // syncBuffer is a buffer that is safe for concurrent use.
@@ -117,7 +119,8 @@ func (b *syncBuffer) take() string {
 
 func newScript(t *testing.T, ar *txtar.Archive) *script {
 	s := &script{t: t, ar: ar, root: t.TempDir(), store: storetest.NewMemory(t), running: map[string]func(){}}
-	s.Cluster = &Cluster{Set: fileset.Set{Store: s.store}, IsServer: func(name string) bool { return name != s.left }, Sync: func(context.Context) error { return nil }}
+	s.failing.Store = s.store
+	s.Cluster = &Cluster{Set: fileset.Set{Store: &s.failing}, IsServer: func(name string) bool { return name != s.left }, Sync: func(context.Context) error { return nil }}
 	s.log = slog.New(slog.NewTextHandler(&s.logged, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {
 			return slog.Attr{}

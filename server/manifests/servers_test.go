@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 
 	"k8s.io/utils/clock"
 
@@ -36,6 +37,8 @@ func (s *script) serverCommand(cmd, arg string) error {
 		s.start()
 	case "stop":
 		s.stop(s.server)
+	case "fail":
+		s.failing.key.Store(new(arg))
 	case "leave":
 		s.left = s.server
 		return s.Forget(s.t.Context(), s.server)
@@ -63,6 +66,19 @@ func (s *script) serverCommand(cmd, arg string) error {
 		return fmt.Errorf("unknown command")
 	}
 	return nil
+}
+
+// failingStore lets one write fail.
+type failingStore struct {
+	store.Store
+	key atomic.Pointer[string]
+}
+
+func (f *failingStore) Txn(ctx context.Context, ops ...store.Op) ([]int64, error) {
+	if key := f.key.Load(); key != nil && strings.HasSuffix(ops[0].Key, *key) && f.key.CompareAndSwap(key, nil) {
+		return nil, store.ErrUnavailable
+	}
+	return f.Store.Txn(ctx, ops...)
 }
 
 func (s *script) path(names ...string) string {

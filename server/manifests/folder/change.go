@@ -145,7 +145,7 @@ func (p *pass) store(ctx context.Context, c change) error {
 	if err := p.cfg.Set.Put(ctx, file, fileset.Version{Sum: local.sum, Size: local.size, Server: p.cfg.Server, Time: time.Now().UTC()}, f); err != nil {
 		return err
 	}
-	p.memory.Files[c.name] = seen{Sum: local.sum}
+	p.remember(c.name)
 	p.cfg.Logger.Info("file stored in the cluster", "file", c.name)
 	return nil
 }

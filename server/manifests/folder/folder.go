@@ -72,6 +72,8 @@ type Folder struct {
 	scanned, synced *scan
 	// inTouch means that the last pass has succeeded, and settled that nothing is to be done until the folders change.
 	inTouch, settled bool
+	// written has the stamps that the remembered files had when this process saw them.
+	written map[string]stamp
 	// missing contains the files that disappeared at lostAt, or before.
 	missing map[string]bool
 	lostAt  time.Time
@@ -84,7 +86,7 @@ func New(cfg Config) *Folder {
 	if cfg.Watch == nil {
 		cfg.Watch = watch
 	}
-	f, owner := &Folder{cfg: cfg}, cfg.Cluster+"/"+cfg.Server
+	f, owner := &Folder{cfg: cfg, written: map[string]stamp{}}, cfg.Cluster+"/"+cfg.Server
 	m, ok := loadMemory(cfg.DataDir, owner)
 	if ok {
 		f.memory, f.saved = m, m.clone()

@@ -26,6 +26,7 @@ func (p *pass) findGone() (gone []string) {
 		if gone, missing[name] = append(gone, name), true; !p.missing[name] {
 			p.lostAt = time.Now()
 		}
+		p.written[name] = stamp{}
 		sum := p.memory.Files[name].Sum
 		if to := added[sum]; len(to) > 0 && isManifest(to[0]) == isManifest(name) {
 			p.moved[name], added[sum] = to[0], to[1:]
@@ -93,4 +94,5 @@ func (p *pass) handleGone(ctx context.Context, name string) error {
 func (p *pass) forget(name string) {
 	delete(p.memory.Files, name)
 	delete(p.missing, name)
+	delete(p.written, name)
 }

@@ -88,7 +88,7 @@ func (p *pass) findChanges(ctx context.Context) (changes []change, err error) {
 			if err := p.cfg.Set.SetCopy(ctx, file, p.cfg.Server, local.sum); err != nil {
 				return nil, err
 			}
-			p.memory.Files[name] = seen{Sum: local.sum}
+			p.remember(name)
 		} else if c, err := p.inspect(ctx, name); err != nil {
 			return nil, err
 		} else if c != nil {
@@ -96,6 +96,12 @@ func (p *pass) findChanges(ctx context.Context) (changes []change, err error) {
 		}
 	}
 	return changes, nil
+}
+
+// remember records that the cluster knows this server's copy of a file.
+func (p *pass) remember(name string) {
+	local := p.scan.files[name]
+	p.memory.Files[name], p.written[name] = seen{Sum: local.sum}, local.written
 }
 
 // wins reports whether this server's copy of a file is to become the cluster's version.
@@ -110,7 +116,8 @@ func (p *pass) wins(name string) bool {
 	case was.Found && (was.Sum == local.sum || was.Sum == ""):
 		return !file.Known() && p.applied[name] == ""
 	case was.Sum == local.sum: // untouched, unless it was just written again to bring the file back
-		return !file.Stored() && folder == same && p.synced != nil && !p.synced.skips(name) && p.synced.files[name].written != local.written
+		before, watched := p.written[name]
+		return !file.Stored() && folder == same && watched && before != local.written
 	case file.Copies[p.cfg.Server] == local.sum: // it has had its turn, and the memory is behind
 		return false
 	case remembered:
