@@ -102,11 +102,38 @@ func Again(ctx context.Context, cfg Config, staged string) error {
 	if err != nil {
 		return err
 	}
-	cfg.Dir = staged
-	m, err := Join(ctx, cfg)
+	anew := cfg
+	anew.Dir = staged
+	m, err := Join(ctx, anew)
+	if isRefusal(err) && claimName(ctx, cfg) == nil {
+		m, err = Join(ctx, anew)
+	}
 	if err != nil {
 		return err
 	}
 	m.Close()
 	return nodeDir{staged}.saveServer(cfg.Server)
+}
+
+// claimName has the cluster record the node's key, by a renewal whose certificate is not kept. A node that
+// joined after a backup may have registered in the restored cluster without that, and a token does not
+// get the name of such a Node.
+func claimName(ctx context.Context, cfg Config) error {
+	m, err := open(cfg)
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	if !m.hasClientCertificate() {
+		return ErrNotJoined
+	}
+	l := newServerTransport(cfg.NodeName, m.cfg.Dial, poolOf(m.authorities), m.certificate, m.clock, m.server)
+	defer l.close()
+	c := m.restConfig()
+	c.Transport = l
+	clients, err := kubernetes.NewForConfig(c)
+	if err == nil {
+		_, err = clientRequest(cfg.NodeName).submit(ctx, clients, m.key)
+	}
+	return err
 }

@@ -320,13 +320,11 @@ func (j *rejoin) leave(ctx context.Context) error {
 	return nil
 }
 
-// dropCredentials moves the administrator's kubeconfig of a former server to its former state, where it
-// cannot be mistaken for one that works.
+// dropCredentials removes the administrator's kubeconfig that the former server has written, which names
+// this box as the server. A restore of its state writes it again.
 func (j *rejoin) dropCredentials() {
 	if others, err := pki.HasOthers(j.was.Kubeconfig); j.was.Kubeconfig != "" && err == nil && !others {
-		if text, err := os.ReadFile(j.was.Kubeconfig); err == nil && os.WriteFile(filepath.Join(j.aside, "kubeconfig.yaml"), text, 0o600) == nil {
-			_ = os.Remove(j.was.Kubeconfig) // it does no harm
-		}
+		_ = os.Remove(j.was.Kubeconfig) // if it stays, it only does not work
 	}
 	j.notes = append(j.notes, "That directory has the keys of the cluster's CAs. If this box is trusted less from now on, run on a server: skiff certificate rotate-ca")
 }

@@ -243,6 +243,6 @@ func (r *restore) steps() (steps []string) {
 	}
 	return append(steps,
 		"Bring each other server back, there: "+datadir.RejoinCommand(datadir.Server)+", with this box as HOST, and a token from `skiff token create --role server` here",
-		"Restart the agents that joined after the backup",
+		"Restart the agents that `skiff kubectl get nodes` lacks after a minute: they joined after the backup",
 		"See which volumes on all nodes are newer than the backup (Orphaned): skiff volume list")
 }

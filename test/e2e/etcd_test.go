@@ -37,7 +37,6 @@ func TestEtcd(t *testing.T) {
 		h.Skiff("backup", "save", file)
 		write(t, key, h.Skiff("backup", "passphrase"))
 		h.Stop()
-		h.Skiff("uninstall", "--yes")
 		h.Skiff("backup", "restore", file, "--backup-passphrase-file", key)
 		h.Start(flags...)
 	}
@@ -59,6 +58,10 @@ func TestEtcd(t *testing.T) {
 		hasSecret(h, "embedded")
 	}
 	c.awaitServers(t, three, func(list string) bool { return strings.Count(list, " now ") == 3 && strings.Count(list, "leader") == 1 })
+
+	rejoinRunning(t, two, append(joinAs("server", one), flags...))
+	two.Start(flags...)
+	hasSecret(two, "embedded")
 
 	x := extend(t, c)
 	x.rotateCAs()

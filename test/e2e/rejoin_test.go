@@ -163,13 +163,14 @@ func TestRejoin(t *testing.T) {
 	three.Stop()
 	c.leader(t, one)
 	one.Skiff("certificate", "rotate-ca")
-	one.Skiff("certificate", "rotate-ca", "--finish", "--force")
-	eventually(t, "the kubeconfig has the new CA", func() error {
-		if r := one.Run("skiff", "token", "list"); r.Code != 0 {
-			return errors.New(r.Stderr)
-		}
-		return nil
-	})
+	for _, args := range [][]string{{"certificate", "rotate-ca", "--finish", "--force"}, {"token", "list"}} {
+		eventually(t, "the server has installed the new CAs", func() error {
+			if r := one.Run("skiff", args...); r.Code != 0 {
+				return errors.New(r.Stderr)
+			}
+			return nil
+		})
+	}
 	back()
 	undisturbed("after new CAs", one)
 
@@ -261,9 +262,7 @@ func TestRestoreOneOfThree(t *testing.T) {
 			return nil
 		})
 	}
-	late.Stop()
-	late.ResumeAgent()
-	two.Kubectl("wait", "--for=create", "node/late", "--timeout=60s")
+	two.Kubectl("wait", "--for=create", "node/late", "--timeout=60s") // without a record of its key
 	rejoinRunning(t, late, joinAs("agent", two))
 	late.ResumeAgent()
 
@@ -322,4 +321,33 @@ func TestRejoinInstalled(t *testing.T) {
 	}
 	two.must("skiff", "uninstall", "--yes")
 	one.must("skiff", "uninstall", "--yes")
+}
+
+// TestOnlyServerLost gives an agent a cluster again after its only server is gone: from a backup, and a new one.
+func TestOnlyServerLost(t *testing.T) {
+	t.Parallel()
+	one, two, lan, _ := pair(t)
+	two.StartAgent(one)
+	undisturbed := runDatabase(t, one, two, "shop")
+	file, key := filepath.Join(one.Dir, "backup"), filepath.Join(one.Dir, "passphrase")
+	one.Skiff("backup", "save", file)
+	write(t, key, one.Skiff("backup", "passphrase"))
+	one.Kill()
+	two.Stop()
+	two.Skiff("backup", "restore", file, "--backup-passphrase-file", key)
+	two.Start()
+	undisturbed("on a restored agent", two)
+
+	other := host.New(t, host.Config{Network: lan, NodeName: "other"})
+	other.Start()
+	args := joinAs("agent", other)
+	refused(t, two.Run("skiff", append([]string{"rejoin"}, args...)...), 1, `^skiff: rejoin: the token is for another cluster .*add --force; nothing on this box was changed$`)
+	rejoinRunning(t, two, append(args, "--force"))
+	two.ResumeAgent()
+	eventually(t, "the new cluster lists the volume", func() error {
+		if all := other.Skiff("volume", "list"); !regexp.MustCompile(`shop/data-db-0 .* two +Orphaned`).MatchString(all) {
+			return errors.New(all)
+		}
+		return nil
+	})
 }
