@@ -105,7 +105,7 @@ func (cp *controlPlane) awaitCAChange(ctx context.Context) error {
 
 // serverNames returns the names and addresses of all servers.
 func (cp *controlPlane) serverNames(ctx context.Context) (pki.Names, error) {
-	names, err := cp.caRotation.ServerNames(ctx)
+	names, err := cp.caRotation.ServerNames(ctx, cp.state.store.IsServer)
 	for _, server := range cp.state.store.Reachable() { // servers of earlier versions publish nothing but their address
 		if at, err := netip.ParseAddrPort(server); err == nil {
 			names.IPs = append(names.IPs, at.Addr())

@@ -173,10 +173,12 @@ func TestRotation(t *testing.T) {
 		three := f.server("three", two)
 		defer run(t, three)()
 		synctest.Wait()
-		names, err := one.ServerNames(ctx)
-		slices.Sort(names.DNS)
-		if err != nil || strings.Join(names.DNS, " ") != "one one three two" {
-			t.Errorf("names %v, %v", names.DNS, err)
+		for leftBehind, want := range map[string]string{"": "one one three two", "two": "one one three"} {
+			names, err := one.ServerNames(ctx, func(name string) bool { return name != leftBehind })
+			slices.Sort(names.DNS)
+			if err != nil || strings.Join(names.DNS, " ") != want {
+				t.Errorf("names without %q: %v, %v", leftBehind, names.DNS, err)
+			}
 		}
 		if err := one.Forget(ctx, "three"); err != nil {
 			t.Error(err)

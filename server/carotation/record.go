@@ -59,11 +59,15 @@ func (m *Manager) Forget(ctx context.Context, server string) error {
 	return err
 }
 
-// ServerNames returns the names and addresses in the certificates of all servers.
-func (m *Manager) ServerNames(ctx context.Context) (pki.Names, error) {
+// ServerNames returns the names and addresses in the certificates of all servers. isServer tells them from
+// those that a restore or a recovery has left behind, whose records nobody has deleted.
+func (m *Manager) ServerNames(ctx context.Context, isServer func(name string) bool) (pki.Names, error) {
 	names := m.cfg.Names()
 	all, err := m.records(ctx)
-	for _, r := range all {
+	for server, r := range all {
+		if !isServer(server) {
+			continue
+		}
 		names.DNS = append(names.DNS, r.Names.DNS...)
 		names.IPs = append(names.IPs, r.Names.IPs...)
 	}
