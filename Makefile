@@ -109,7 +109,7 @@ test-mistakes: build ## take COUNT=200 random sequences of an administrator's st
 .PHONY: test-mistakes-found
 test-mistakes-found: build ## show that test-mistakes finds how commit 50e71b87 deleted a volume after an election; needs root
 	scripts/build-commit 50e71b87 bin/skiff-before
-	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before SKIFF_MISTAKES_SEED=1 SKIFF_MISTAKES_ONLY='^(append leader|apply|restart|kill|elect|backup)' \
+	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before SKIFF_MISTAKES_SEED=1 SKIFF_MISTAKES_ONLY='^(append leader shop|apply|restart|kill|elect)' \
 		go test ./test/e2e/mistakes -count=1 -run TestSequences -timeout 20m | tee bin/mistakes-found.log
 	grep -A1 'shrunk to' bin/mistakes-found.log | grep 'a claim that nobody has deleted keeps its volume'
 

@@ -120,10 +120,12 @@ func (w *World) copy(s Step) bool {
 	return true
 }
 
-// link replaces a file with a symbolic link to the same content.
+// link replaces a file with a symbolic link to the same content. The cluster must have a file of
+// that name, because writing one again is the way to bring it back.
 func (w *World) link(s Step) bool {
 	_, ok := w.local(s)
-	return ok
+	_, stored := w.Stored[s.File]
+	return ok && stored
 }
 
 func (w *World) move(s Step) bool {

@@ -38,6 +38,8 @@ type box struct {
 	alive bool
 	// api is the client of its server, nil until it is needed after a start.
 	api kubernetes.Interface
+	// logged is the length of its log before the last start.
+	logged int
 }
 
 // actions has what an administrator does for each verb.
@@ -116,7 +118,7 @@ func (c *cluster) take(s model.Step) {
 
 // launch starts the box in its role after the current step.
 func (c *cluster) launch(b *box, flags ...string) {
-	b.alive, b.api = true, nil
+	b.alive, b.api, b.logged = true, nil, len(b.Log())
 	if c.next.Boxes[b.NodeName].Server {
 		b.Launch(flags...)
 	} else {

@@ -99,6 +99,7 @@ func (c *cluster) link(s model.Step) {
 	c.writeFile(target, string(text))
 	c.must(os.Symlink(target, link))
 	c.must(os.Rename(link, b.manifest(s.File)))
+	c.awaitFolder(s.Box)
 }
 
 func (c *cluster) move(s model.Step) {

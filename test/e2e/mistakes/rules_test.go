@@ -106,7 +106,7 @@ func (c *cluster) awaitOneHalf() {
 			continue
 		}
 		c.eventually(rule, func() error {
-			if !strings.Contains(b.Log(), superseded) {
+			if !strings.Contains(b.Log()[b.logged:], superseded) {
 				return fmt.Errorf("%s has not logged it", name)
 			}
 			if r := b.Run("skiff", "status"); r.Code == 0 || !strings.Contains(r.Stdout, superseded) {

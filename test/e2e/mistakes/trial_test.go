@@ -90,12 +90,14 @@ func (r *trial) Cleanup(f func())                  { r.cleanups = append(r.clean
 const (
 	// patience has room for a loaded machine.
 	patience = 90 * time.Second
-	pause    = 100 * time.Millisecond
+	// The pause between checks grows, because many of them start a process.
+	minPause, maxPause = 50 * time.Millisecond, 500 * time.Millisecond
 )
 
 // eventually ends the trial if check does not succeed in time.
 func (r *trial) eventually(rule string, check func() error) {
-	for deadline := time.Now().Add(patience); ; time.Sleep(pause) {
+	deadline := time.Now().Add(patience)
+	for pause := minPause; ; pause = min(pause+minPause, maxPause) {
 		err := check()
 		if err == nil {
 			return
@@ -103,6 +105,7 @@ func (r *trial) eventually(rule string, check func() error) {
 		if time.Now().After(deadline) {
 			r.refute(rule, "after %s: %v", patience, err)
 		}
+		time.Sleep(pause)
 	}
 }
 
