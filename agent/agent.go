@@ -99,6 +99,9 @@ func (a *Agent) Run(ctx context.Context) error {
 		if err != nil || ctx.Err() != nil || !errors.Is(context.Cause(nodeCtx), errRestart) {
 			return err
 		}
+		if err := a.identity.Reclaim(ctx); err != nil {
+			return ignoreCanceled(ctx, err)
+		}
 		a.info = a.identity.Info()
 	}
 }

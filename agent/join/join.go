@@ -329,6 +329,15 @@ func (m *NodeIdentity) rejoin(ctx context.Context) error {
 	return nil
 }
 
+// Reclaim has the node's key recorded again if the cluster has no Node for it, as after the restore of a backup from
+// before it joined. Without that record, the node could not be revoked. Call it while Run does not run.
+func (m *NodeIdentity) Reclaim(ctx context.Context) error {
+	ask, cancel := context.WithTimeout(ctx, refreshTimeout)
+	defer cancel()
+	m.deleted = m.nodeDeleted(ask)
+	return m.rejoin(ctx)
+}
+
 // hostPort returns the server's address as HOST:PORT.
 func hostPort(server string) (string, error) {
 	u, err := url.Parse(server)

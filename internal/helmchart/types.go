@@ -35,10 +35,6 @@ const (
 	HashLabel = "helmcharts.helm.cattle.io/configHash"
 )
 
-// PruneAnnotation with the value "true" allows the deletion of an object that can hold data, or was adopted.
-// Other values forbid that of any object.
-const PruneAnnotation = "skiff/prune"
-
 // Chart is a HelmChart.
 type Chart struct {
 	metav1.ObjectMeta `json:"metadata"`

@@ -48,10 +48,10 @@ func IsReclaimed(v *corev1.PersistentVolume) bool {
 
 // IsEphemeral reports whether the claim is that of a generic ephemeral volume, POD-VOLUME. StatefulSets also give
 // claims to the pods that they scale away, but name them TEMPLATE-POD.
-func IsEphemeral(claim *corev1.PersistentVolumeClaim) bool {
+func IsEphemeral(claim metav1.Object) bool {
 	owner := metav1.GetControllerOfNoCopy(claim)
 	return owner != nil && owner.APIVersion == "v1" && owner.Kind == "Pod" &&
-		strings.HasPrefix(claim.Name, owner.Name+"-") && !strings.HasSuffix(claim.Name, "-"+owner.Name)
+		strings.HasPrefix(claim.GetName(), owner.Name+"-") && !strings.HasSuffix(claim.GetName(), "-"+owner.Name)
 }
 
 // NameFor returns the name of the volume that is created for a claim.

@@ -12,7 +12,7 @@
 // docs/manifests.md documents these rules for users:
 //   - An object in two files belongs to the file that comes first.
 //   - An object is pruned if no file contains it and it was created from one, but not while a file that may be
-//     meant for it has errors, and not if that would destroy data (protect.go).
+//     meant for it has errors, and not if that would destroy data (package prune).
 //   - Errors are retried with increasing backoff and reported once.
 package manifests
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"skiff/internal/prune"
 	"skiff/server/manifests/fileset"
 )
 
@@ -18,8 +19,8 @@ type syncState struct {
 	files    fileset.Files
 	recorded []*fileRecord
 	objects  objects
-	// cascades is nil until something is to be pruned.
-	cascades cascades
+	// guard is nil until something is to be pruned.
+	guard    *prune.Guard
 	problems []problem
 	counts   map[string]*count
 }

@@ -50,7 +50,7 @@ func parseIdentity(s string) (identity, bool) {
 
 // applyFirst contains kinds that other objects depend on. They are applied first and deleted last.
 var applyFirst = []schema.GroupKind{
-	namespaceKind,
+	{Kind: "Namespace"},
 	definitionKind,
 }
 

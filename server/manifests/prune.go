@@ -6,11 +6,14 @@ import (
 	"fmt"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
 
+	"skiff/internal/prune"
 	"skiff/server/reconcile"
 )
 
@@ -20,14 +23,20 @@ type objects struct {
 	kinds  *kinds
 }
 
+// mapping is a prune.Mapping.
+func (o objects) mapping(kind schema.GroupKind) (*meta.RESTMapping, error) {
+	m, err := o.kinds.find(kind)
+	if errors.Is(err, errUnserved) {
+		return nil, nil
+	}
+	return m, err
+}
+
 // get returns an object and the client for it, nil if there is no such object.
 func (o objects) get(ctx context.Context, id identity) (*unstructured.Unstructured, dynamic.ResourceInterface, error) {
-	m, err := o.kinds.find(id.GroupKind)
-	if errors.Is(err, errUnserved) {
-		return nil, nil, nil // the objects were deleted with their kind
-	}
-	if err != nil {
-		return nil, nil, err
+	m, err := o.mapping(id.GroupKind)
+	if m == nil {
+		return nil, nil, err // without an error, the objects were deleted with their kind
 	}
 	client := resource(o.client, m.Resource, id.namespace)
 	live, err := client.Get(ctx, id.name, metav1.GetOptions{})
@@ -37,6 +46,18 @@ func (o objects) get(ctx context.Context, id identity) (*unstructured.Unstructur
 	return live, client, nil
 }
 
+// whyKeep returns why an object must not be pruned, "" if it may be.
+func (p *syncState) whyKeep(ctx context.Context, live *unstructured.Unstructured) (string, error) {
+	if p.guard == nil {
+		p.guard = prune.NewGuard(p.objects.client, p.objects.mapping)
+	}
+	adopted := ""
+	if live.GetAnnotations()[annotationCreated] == "" {
+		adopted = "it is not known to have been created from the file"
+	}
+	return p.guard.WhyKeep(ctx, live, adopted)
+}
+
 // prune deletes an object that is in no file any more, or leaves it behind. It does nothing with one that
 // somebody has recreated or has taken the annotation from.
 func (p *syncState) prune(ctx context.Context, rm removal) error {
@@ -44,7 +65,7 @@ func (p *syncState) prune(ctx context.Context, rm removal) error {
 	if err != nil || live == nil || live.GetAnnotations()[annotationFile] == "" || live.GetDeletionTimestamp() != nil {
 		return err
 	}
-	reason, err := p.reasonToKeep(ctx, rm.identity, live)
+	reason, err := p.whyKeep(ctx, live)
 	if err != nil {
 		return err
 	}

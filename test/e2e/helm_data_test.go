@@ -104,7 +104,7 @@ func testChartGoes(c charts) {
 
 	c.remove()
 	c.awaitGone("pvc/cache", "configmap/plain")
-	c.awaitKept("PersistentVolumeClaim uninstall/data (it can hold data)")
+	c.awaitKept("PersistentVolumeClaim uninstall/data (it has a volume)")
 	stayed()
 	c.apply(c.manifest(chart))
 	c.awaitStatus("Deployed")

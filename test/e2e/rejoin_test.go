@@ -13,6 +13,7 @@ import (
 
 	"skiff/internal/datadir"
 	"skiff/internal/pki"
+	"skiff/server/controllers/csrapproving"
 	"skiff/test/container"
 	"skiff/test/e2e/host"
 )
@@ -262,7 +263,8 @@ func TestRestoreOneOfThree(t *testing.T) {
 			return nil
 		})
 	}
-	two.Kubectl("wait", "--for=create", "node/late", "--timeout=60s") // without a record of its key
+	two.Kubectl("wait", "--for=create", "node/late", "--timeout=60s")
+	two.Kubectl("-n", csrapproving.Namespace, "get", "configmap", csrapproving.RecordName("late")) // or it could not be revoked
 	rejoinRunning(t, late, joinAs("agent", two))
 	late.ResumeAgent()
 

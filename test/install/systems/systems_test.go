@@ -70,7 +70,7 @@ func TestLifeOfABox(t *testing.T) {
 				*System
 				empty host.State
 			}{{two, emptyTwo}, {one, empty}} {
-				box.pipe(t, next, "--uninstall", "--delete-data")
+				box.pipe(t, next, "--uninstall --delete-data")
 				after := box.Snapshot()
 				if left, lost := after.Minus(box.empty), box.empty.Minus(after); len(left)+len(lost) > 0 {
 					t.Errorf("%s after the uninstall:\nleft behind:\n  %s\nmissing:\n  %s", box.NodeName, strings.Join(left, "\n  "), strings.Join(lost, "\n  "))

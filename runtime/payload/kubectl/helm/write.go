@@ -1,11 +1,9 @@
 package helm
 
 import (
-	"context"
 	"fmt"
 	"path"
 	"slices"
-	"sync"
 
 	"helm.sh/helm/v4/pkg/kube"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -76,7 +74,10 @@ func (c *cluster) markAdopted(o *resource.Info) error {
 
 // deletable returns the objects that exist and may be deleted. It adds those that must stay to c.kept.
 func (c *cluster) deletable(all kube.ResourceList) (some kube.ResourceList, err error) {
-	dataOwners := sync.OnceValues(func() (map[types.UID]bool, error) { return c.dataOwners(context.Background()) })
+	guard, err := c.newGuard()
+	if err != nil {
+		return nil, err
+	}
 	for _, o := range all {
 		live, err := read(o)
 		if err != nil {
@@ -85,11 +86,9 @@ func (c *cluster) deletable(all kube.ResourceList) (some kube.ResourceList, err 
 			delete(c.kept, describe(o))
 			continue
 		}
-		owners, err := dataOwners()
-		if err != nil {
+		if reason, err := c.whyKeep(guard, live, isHook(o)); err != nil {
 			return nil, err
-		}
-		if reason := c.whyKeep(live, isHook(o), owners); reason != "" {
+		} else if reason != "" {
 			c.kept[describe(o)] = reason
 		} else {
 			delete(c.kept, describe(o))
