@@ -187,7 +187,8 @@ func (c *cluster) members(on *box) (all []membership.Member, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return all, json.Unmarshal(answer, &all)
+	err = json.Unmarshal(answer, &all)
+	return all, err
 }
 
 // leader waits until a server knows a leader other than those named.
