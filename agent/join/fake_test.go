@@ -20,6 +20,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -143,7 +144,7 @@ func (f *fakeServer) dial(ctx context.Context, _, address string) (net.Conn, err
 	down := f.down
 	f.mu.Unlock()
 	if down || !strings.HasPrefix(address, "192.0.2.") {
-		return nil, fmt.Errorf("dial tcp %s: connect: connection refused", address)
+		return nil, fmt.Errorf("dial tcp %s: connect: %w", address, syscall.ECONNREFUSED)
 	}
 	near, far := net.Pipe()
 	select {

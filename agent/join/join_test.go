@@ -125,6 +125,20 @@ func TestStartsWithoutServer(t *testing.T) {
 	})
 }
 
+func TestStopsWithoutServer(t *testing.T) {
+	inJune(t, func(t *testing.T) {
+		f := newFake(t)
+		m := joined(t, f.config(t.TempDir()))
+		f.cut()
+		stop := running(t, m)
+		time.Sleep(time.Minute)
+		begin := time.Now()
+		if stop(); time.Since(begin) > 0 {
+			t.Errorf("it stops after %s", time.Since(begin))
+		}
+	})
+}
+
 // TestRefusals checks that each refusal is returned immediately, as a one-line error that says what
 // to do.
 func TestRefusals(t *testing.T) {

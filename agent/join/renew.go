@@ -38,9 +38,16 @@ func (m *NodeIdentity) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
+// plainLists keeps informers from streaming their lists. While connections are refused, client-go waits up to a
+// minute between those attempts, and does not stop when it is told to.
+type plainLists struct{ kubernetes.Interface }
+
+// IsWatchListSemanticsUnSupported is what client-go's informers ask their client.
+func (plainLists) IsWatchListSemanticsUnSupported() bool { return true }
+
 // followInfo watches the ConfigMap with the cluster information.
 func (m *NodeIdentity) followInfo(ctx context.Context, clients kubernetes.Interface) {
-	informer := informers.NewConfigMap(clients, clusterinfo.Namespace, clusterinfo.Name)
+	informer := informers.NewConfigMap(plainLists{clients}, clusterinfo.Namespace, clusterinfo.Name)
 	// Package offline logs when the server is down or rejects the node's certificate.
 	quiet := func(_ context.Context, _ *cache.Reflector, err error) {
 		if apierrors.IsForbidden(err) {
