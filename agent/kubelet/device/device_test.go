@@ -16,7 +16,9 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -146,8 +148,15 @@ func (p *fakePlugin) Allocate(_ context.Context, r *pluginapi.AllocateRequest) (
 func (n *node) startPlugin(name, socket string, p *fakePlugin, ids ...string) *fakePlugin {
 	n.t.Helper()
 	p.lists, p.started = make(chan []*pluginapi.Device, 100), make(chan string, 100)
-	if err := n.register(&pluginapi.RegisterRequest{Version: "v1beta1", Endpoint: "", ResourceName: "x"}); err == nil {
-		n.t.Fatal("a bad registration succeeds") // now the kubelet listens and has removed old sockets
+	// Once it has refused a bad registration, the kubelet listens and has removed old sockets. A connection that
+	// breaks before that causes no warning.
+	bad := &pluginapi.RegisterRequest{Version: "v1beta1", Endpoint: "", ResourceName: "x"}
+	refused := n.register(bad)
+	for tries := 0; status.Code(refused) == codes.Unavailable && tries < 100; tries++ {
+		refused = n.register(bad)
+	}
+	if refused == nil || status.Code(refused) == codes.Unavailable {
+		n.t.Fatalf("a bad registration: %v", refused)
 	}
 	<-n.warned
 	l, err := net.Listen("unix", filepath.Join(n.cfg.Dir, socket))
