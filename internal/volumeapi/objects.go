@@ -2,6 +2,7 @@ package volumeapi
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -66,6 +67,12 @@ func PathOf(v *corev1.PersistentVolume) string {
 		return v.Spec.HostPath.Path
 	}
 	return ""
+}
+
+// Reaches reports whether a volume's path is a directory with this name, or lies inside one. The names of local
+// volumes are unique, while their parents can move.
+func Reaches(v *corev1.PersistentVolume, name string) bool {
+	return slices.Contains(strings.Split(PathOf(v), "/"), name)
 }
 
 // HostnameOf returns the host name of the node that has the volume, "" if it names none.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -193,6 +194,10 @@ func (o objects) classify(node *corev1.Node, stored volumeapi.Volume) (Volume, b
 	switch {
 	case !stored.Deleted.IsZero() && (pv == nil || volumeapi.IsReclaimed(pv)):
 		v.State = Deleted
+	case pv == nil && userOf(stored, o.after) != nil:
+		pv = userOf(stored, o.after)
+		v.State = State(pv.Status.Phase)
+		return v.claimedAs(pv), true
 	case pv == nil:
 		v.State = Orphaned
 		return v, o.before[v.Name] == nil && !o.awaited[v.Name]
@@ -201,6 +206,16 @@ func (o objects) classify(node *corev1.Node, stored volumeapi.Volume) (Volume, b
 		return v.claimedAs(pv), volumeapi.HostnameOf(pv) == volumeapi.Hostname(node)
 	}
 	return v, true
+}
+
+// userOf returns a PersistentVolume for the directory of a volume that is not in the trash, nil if there is none.
+func userOf(v volumeapi.Volume, all map[string]*corev1.PersistentVolume) *corev1.PersistentVolume {
+	for _, pv := range all {
+		if v.Deleted.IsZero() && volumeapi.Reaches(pv, path.Base(v.Path)) {
+			return pv
+		}
+	}
+	return nil
 }
 
 // claimedAs returns the volume with the claim that its PersistentVolume names, if it does.

@@ -108,9 +108,18 @@ func (s *Server) find(ctx context.Context, o Order) (*found, error) {
 		return nil, refuse("node %s has no volume %s; `skiff volume list --deleted` lists the trash", o.Node, o.Name)
 	}
 	if v.object, err = s.Client.CoreV1().PersistentVolumes().Get(ctx, v.Name, metav1.GetOptions{}); apierrors.IsNotFound(err) {
-		v.object, err = nil, nil
+		v.object, err = nil, s.checkUnused(ctx, v)
 	}
 	return v, err
+}
+
+// checkUnused returns an error if somebody has written another PersistentVolume for the volume's directory.
+func (s *Server) checkUnused(ctx context.Context, v *found) error {
+	all, err := s.volumes(ctx)
+	if user := userOf(v.Volume, all); user != nil {
+		return refuse("the PersistentVolume %s uses the directory of volume %s, so nothing was changed", user.Name, v.Name)
+	}
+	return err
 }
 
 func (s *Server) delete(ctx context.Context, v *found, _ Order) (any, error) {

@@ -107,6 +107,8 @@ func post(n *fakeNode, client *fake.Clientset, order, more string) (int, string)
 func TestRefusals(t *testing.T) {
 	bound, ofCSI := newVolume("pv", box, corev1.VolumeBound), newVolume("new", box, corev1.VolumeBound)
 	ofCSI.Annotations = nil
+	byHand := newVolume("by-hand", box, corev1.VolumeBound)
+	byHand.Spec.Local.Path = live.Path + "/photos"
 	for what, test := range map[string]struct {
 		order, more string
 		stored      volumeapi.Volume
@@ -118,6 +120,8 @@ func TestRefusals(t *testing.T) {
 		"purge an orphan":           {order: "purge", stored: live, want: "not in the trash"},
 		"purge a restored volume":   {order: "purge", stored: trashed, objects: []runtime.Object{bound}, want: "not in the trash"},
 		"delete a bound volume":     {order: "delete", stored: live, objects: []runtime.Object{bound}, want: "not orphaned"},
+		"delete a reused directory": {order: "delete", stored: live, objects: []runtime.Object{byHand}, want: "by-hand uses the directory"},
+		"take a reused directory":   {order: "undelete", stored: live, objects: []runtime.Object{byHand}, want: "by-hand uses the directory"},
 		"take a bound volume":       {order: "undelete", more: `,"as":"thief/data"`, stored: live, objects: []runtime.Object{bound}, want: "claim shop/data has it"},
 		"volume of another node":    {order: "undelete", stored: live, objects: []runtime.Object{newVolume("pv", other, corev1.VolumeAvailable)}, want: "is not that of the directory"},
 		"invalid claim":             {order: "undelete", more: `,"as":"data"`, stored: trashed, want: "expected NAMESPACE/NAME"},
