@@ -31,7 +31,7 @@ func manifestCommand() *cli.Command {
 		{
 			Name: "export", Usage: "print a stored file, or write files into a directory", UsageText: export,
 			Flags: append(adminFlags(),
-				&cli.StringFlag{Name: "to", Usage: "write the files, all of them without a NAME, to `DIR`/manifests and DIR/static, as in a data directory"},
+				&cli.StringFlag{Name: "to", Usage: "write the files, all of them without a NAME, to DIR/manifests and DIR/static, as in a data directory"},
 				&cli.BoolFlag{Name: "force", Usage: "replace files that differ, and keep each as a hidden file next to it"},
 			),
 			Action: exportManifests,

@@ -98,6 +98,11 @@ func (c *volumeClient) undelete(v volumeadmin.Volume) error {
 		switch waited := time.Since(began); {
 		case outcome.Waiting == "":
 			fmt.Fprintf(c.App.Writer, "Claim %s has volume %s on node %s again.\n", o.As, v.Name, v.Node)
+			for _, had := range c.in(volumeadmin.State(corev1.VolumeBound)) {
+				if had.ClaimKey() == o.As {
+					fmt.Fprintf(c.App.Writer, "It no longer has volume %[1]s, which goes to the trash unless it is retained. To change back: skiff volume undelete %[1]s --replace\n", had.Name)
+				}
+			}
 			return nil
 		case waited > undeleteTime:
 			return fmt.Errorf("volume undelete: still waiting for %s; the data is safe, and the same command continues", outcome.Waiting)
