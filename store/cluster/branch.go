@@ -3,9 +3,7 @@ package cluster
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -191,20 +189,11 @@ func newLedger(cluster string, revision int64) *ledger {
 }
 
 // readLedger returns the ledger of the store in dir, nil if there is none.
-func readLedger(dir string) (*ledger, error) {
-	path := filepath.Join(dir, ledgerName)
-	b, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+func readLedger(dir string) (l *ledger, err error) {
+	if err := atomicfile.ReadJSON(filepath.Join(dir, ledgerName), &l); err != nil {
+		return nil, fmt.Errorf("%w: if the file is damaged, run `skiff rejoin server` if the cluster has other servers, or else `skiff backup restore`", err)
 	}
-	if err != nil {
-		return nil, err
-	}
-	var l ledger
-	if err := json.Unmarshal(b, &l); err != nil {
-		return nil, fmt.Errorf("%s is damaged (%w): remove it, the other servers have a copy", path, err)
-	}
-	return &l, nil
+	return l, nil
 }
 
 func (l *ledger) write(dir string) error {

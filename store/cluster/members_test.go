@@ -245,6 +245,7 @@ func TestJoinLarge(t *testing.T) {
 func TestLostLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newServers(t, "a", "b", "c")
+		time.Sleep(time.Minute) // until b has noted that it has joined
 		c.stop("b")
 		cfg := c.config("b")
 		if err := os.RemoveAll(cfg.Dir + "/raft"); err != nil {
