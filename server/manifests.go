@@ -7,6 +7,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/metadata"
 
 	"skiff/internal/apiclient"
 	"skiff/server/manifests"
@@ -23,6 +24,9 @@ func (cp *controlPlane) makeFiles(handler http.Handler) (err error) {
 		return err
 	}
 	if files.Dynamic, err = dynamic.NewForConfig(config); err != nil {
+		return err
+	}
+	if files.Metadata, err = metadata.NewForConfig(config); err != nil {
 		return err
 	}
 	cp.folders = folder.New(folder.Config{

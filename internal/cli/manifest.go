@@ -20,6 +20,7 @@ func manifestCommand() *cli.Command {
 	const (
 		list   = "skiff manifest list [-o json]"
 		export = "skiff manifest export NAME\nskiff manifest export --to DIR [--force] [NAME...]"
+		apply  = "skiff manifest apply"
 		remove = "skiff manifest remove NAME..."
 	)
 	subcommands := []*cli.Command{
@@ -37,6 +38,10 @@ func manifestCommand() *cli.Command {
 			Action: exportManifests,
 		},
 		{
+			Name: "apply", Usage: "apply the stored files again, which creates the objects that somebody has deleted", UsageText: apply,
+			Flags: adminFlags(), Action: applyManifests,
+		},
+		{
 			Name: "remove", Usage: "remove files from the cluster, and prune their objects", UsageText: remove,
 			Description: `PersistentVolumeClaims, namespaces, custom resource definitions and adopted objects are left behind. Copies
 in the servers' folders stay there, and are not used. If no server has a copy, export the file first.`,
@@ -44,8 +49,8 @@ in the servers' folders stay there, and are not used. If no server has a copy, e
 		},
 	}
 	return &cli.Command{
-		Name: "manifest", Usage: "list, export and remove the cluster's manifests and chart archives",
-		UsageText:   list + "\n" + export + "\n" + remove,
+		Name: "manifest", Usage: "list, export, apply and remove the cluster's manifests and chart archives",
+		UsageText:   list + "\n" + export + "\n" + apply + "\n" + remove,
 		Subcommands: subcommands, Action: unknownSubcommand("manifest", subcommands),
 	}
 }
@@ -104,6 +109,21 @@ func writeManifests(w io.Writer, o *manifests.Overview) error {
 		fmt.Fprintln(table, printable.Text(fmt.Sprintf("\n%s\n  %s", strings.TrimSuffix(p.What+": "+p.Detail, ": "), p.Do)))
 	}
 	return table.Flush()
+}
+
+func applyManifests(c *cli.Context) error {
+	if c.Args().Present() {
+		return usagef("skiff manifest apply takes no arguments; to add a file, put it into the folder manifests of a server's data directory")
+	}
+	client, err := adminClient(c)
+	if err != nil {
+		return err
+	}
+	if _, err := ask(c.Context, client.Discovery().RESTClient().Put().AbsPath(manifests.Path)); err != nil {
+		return apiError("manifest apply", err)
+	}
+	fmt.Fprintln(c.App.Writer, "The manifests are being applied again. `skiff manifest list` shows what fails.")
+	return nil
 }
 
 func removeManifests(c *cli.Context) error {

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/metadata"
 
 	"skiff/server/adminapi"
 	"skiff/server/manifests/fileset"
@@ -20,8 +21,8 @@ import (
 
 const (
 	// Path is where administrators get an Overview (GET), get the content of the file in the parameter "name"
-	// (POST), and remove the files in it (DELETE). Content needs more than GET, because roles that only
-	// monitor a cluster often have that for all paths, and manifests contain Secrets.
+	// (POST), remove the files in it (DELETE), and have all files applied again (PUT). Content needs more than
+	// GET, because roles that only monitor a cluster often have that for all paths, and manifests contain Secrets.
 	Path = "/skiff/v1/manifests"
 	// StaticPath is the prefix of the files of the folder static, as in k3s.
 	StaticPath = "/" + fileset.Static
@@ -30,9 +31,10 @@ const (
 // Cluster gives access to the cluster's files, on any server.
 type Cluster struct {
 	Set fileset.Set
-	// Client and Dynamic are administrators.
-	Client  kubernetes.Interface
-	Dynamic dynamic.Interface
+	// Client, Dynamic and Metadata are administrators.
+	Client   kubernetes.Interface
+	Dynamic  dynamic.Interface
+	Metadata metadata.Interface
 	// IsServer reports whether a name is that of a server of the cluster, even if it is down.
 	IsServer func(name string) bool
 	// Sync stores the changes in this server's folders.
@@ -55,6 +57,8 @@ func (c *Cluster) serve(w http.ResponseWriter, r *http.Request) error {
 	case static:
 	case r.Method == http.MethodPost:
 		return c.send(ctx, w, FullName(r.URL.Query().Get("name")))
+	case r.Method == http.MethodPut:
+		return c.Set.Touch(ctx)
 	case r.Method == http.MethodDelete:
 		return c.remove(ctx, r.URL.Query()["name"])
 	case r.Method == http.MethodGet:

@@ -45,7 +45,7 @@ func (c *Cluster) overview(ctx context.Context) (*Overview, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &Overview{Files: []StoredFile{}}
+	o := &Overview{Files: []StoredFile{}, LeftBehind: []LeftObject{}}
 	for _, f := range files.Sorted() {
 		if f.Stored() {
 			o.Files = append(o.Files, c.describe(f))
@@ -54,8 +54,7 @@ func (c *Cluster) overview(ctx context.Context) (*Overview, error) {
 	if o.Problems, err = c.allProblems(ctx, files); err != nil {
 		return nil, err
 	}
-	o.LeftBehind, err = c.leftBehind(ctx)
-	return o, err
+	return o, c.addDrift(ctx, o, files)
 }
 
 func (c *Cluster) describe(f *fileset.File) StoredFile {
@@ -70,24 +69,6 @@ func (c *Cluster) describe(f *fileset.File) StoredFile {
 		}
 	}
 	return d
-}
-
-func (c *Cluster) leftBehind(ctx context.Context) ([]LeftObject, error) {
-	records, err := loadRecords(ctx, c.Set)
-	list, live := []LeftObject{}, objects{client: c.Dynamic}
-	for _, rec := range records {
-		for _, l := range rec.Left {
-			if live.kinds == nil {
-				if live.kinds, err = servedKinds(ctx, c.Client.Discovery()); err != nil {
-					return nil, err
-				}
-			}
-			if !l.isGone(ctx, live) {
-				list = append(list, LeftObject{l.Object.String(), rec.file, l.Reason})
-			}
-		}
-	}
-	return list, err
 }
 
 // allProblems returns what the leader and the servers have found, and the copies that differ from the cluster's.

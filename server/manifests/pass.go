@@ -143,9 +143,9 @@ func (p *syncState) execute(ctx context.Context, files []file, plan plan) {
 			p.apply(ctx, it)
 		}
 	}
-	pending, incomplete := map[string][]identity{}, p.failedFiles(files)
+	pending, unfinished := map[string][]identity{}, p.failedFiles(files)
 	for _, rm := range plan.remove {
-		if ctx.Err() != nil || p.postpones(rm, incomplete) || !p.remove(ctx, rm) {
+		if ctx.Err() != nil || p.postpones(rm, unfinished) || !p.remove(ctx, rm) {
 			pending[rm.file] = append(pending[rm.file], rm.identity)
 		}
 	}

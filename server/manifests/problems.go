@@ -39,13 +39,15 @@ func summarize(problems []problem, files fileset.Files, reports map[string]files
 		if !f.Stored() {
 			do = "it was removed; delete that object with kubectl"
 		}
-		list = append(list, fileset.NewProblem(fileset.Title(f.Name)+" is not applied completely", first[name].text, do))
+		list = append(list, fileset.NewProblem(incomplete(f), first[name].text, do))
 	}
 	if list == nil {
 		return nil
 	}
 	return &list
 }
+
+func incomplete(f *fileset.File) string { return fileset.Title(f.Name) + " is not applied completely" }
 
 // publishProblems stores the problems of this reconcile, and updates the ConfigMap.
 func (p *syncState) publishProblems(ctx context.Context) error {

@@ -26,6 +26,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/metadata"
 	"k8s.io/utils/clock"
 
 	"skiff/internal/apiclient"
@@ -59,6 +60,7 @@ import (
 //	fail NAME                let the next write about a file fail
 //	leave                    remove the server from the cluster
 //	unstore NAME             skiff manifest remove
+//	reapply                  skiff manifest apply
 //	list FILE                compare the result of skiff manifest list
 //	create|patch|annotate|delete RESOURCE [NS/]NAME [JSON]    act as another client
 //	own RESOURCE NS/NAME RESOURCE NAME    make the second object the controller of the first
@@ -133,7 +135,7 @@ func newScript(t *testing.T, ar *txtar.Archive) *script {
 	}
 	cfg := apiclient.InProcess(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.api.ServeHTTP(w, r) }),
 		&user.DefaultInfo{Name: "test", Groups: []string{"system:masters"}})
-	s.Client, s.Dynamic = kubernetes.NewForConfigOrDie(cfg), dynamic.NewForConfigOrDie(cfg)
+	s.Client, s.Dynamic, s.Metadata = kubernetes.NewForConfigOrDie(cfg), dynamic.NewForConfigOrDie(cfg), metadata.NewForConfigOrDie(cfg)
 	namespaces := informers.New(s.Client, informers.Options{}).Namespaces().Lister() // never started, so that admission asks the API server
 	s.api, _ = crdtest.NewServer(t, api.Config{
 		Store:     s.store,

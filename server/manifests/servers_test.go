@@ -56,6 +56,9 @@ func (s *script) serverCommand(cmd, arg string) error {
 	case "unstore":
 		_, err := s.request(http.MethodDelete, Path+"?name="+arg)
 		return err
+	case "reapply":
+		_, err := s.request(http.MethodPut, Path)
+		return err
 	case "list":
 		got, err := s.list()
 		if err != nil {

@@ -10,6 +10,7 @@ package fileset
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -158,6 +159,12 @@ func (s Set) commit(ctx context.Context, f *File, next File, others ...store.Op)
 	}
 	*f = next
 	return nil
+}
+
+// Touch makes Watch report a change.
+func (s Set) Touch(ctx context.Context) error {
+	_, err := s.Store.Txn(ctx, store.Op{Key: inputPrefix + "touched", Value: []byte(rand.Text()), Expect: store.AnyRevision})
+	return err
 }
 
 // Watch calls changed at once, and after each change of a file or a report, until ctx ends or the store is closed.

@@ -92,7 +92,7 @@ func (p *pass) postpones(c change) bool {
 		}
 		if i := slices.IndexFunc(c.dropped, func(o string) bool { return Mentions(text, o) }); i >= 0 {
 			p.problem(fmt.Sprintf("the change of %s on %s is held back", fileset.Title(c.name), p.cfg.Server),
-				fmt.Sprintf("it would delete %s, which may have moved", c.dropped[i]), "correct "+p.scan.path(other))
+				fmt.Sprintf("it no longer has %s, which may have moved", c.dropped[i]), "correct "+p.scan.path(other))
 			return true
 		}
 	}
