@@ -126,8 +126,16 @@ func (r *remover) removeDataDir(ctx context.Context) error {
 		r.notes = append(r.notes, "the backups in "+at+" stay")
 	}
 	if r.deleteData {
-		if err := errors.Join(localvolume.EraseAll(r.dir), datadir.RemoveSaved(r.dir, keep...)); err != nil {
+		had := findKept(ctx, r.dir).list()
+		if err := localvolume.EraseAll(r.dir); err != nil {
 			return err
+		}
+		if err := datadir.RemoveSaved(r.dir, keep...); err != nil {
+			return err
+		}
+		left := findKept(ctx, r.dir).list()
+		if had = slices.DeleteFunc(had, func(line string) bool { return slices.Contains(left, line) }); len(had) > 0 {
+			r.notes = append(r.notes, "deleted for good:\n  "+strings.Join(had, "\n  "))
 		}
 	}
 	if err := datadir.Remove(r.dir, r.marker, func() error { return r.keepPassphrase(ctx) }); err != nil {
@@ -212,11 +220,13 @@ func (r *remover) removeOutside() error {
 }
 
 func (r *remover) report(ctx context.Context, w io.Writer) {
-	if r.marker == nil && r.deleteData {
-		fmt.Fprintf(w, "%s had no server or agent; deleted the volumes and backups that were kept, if any\n", r.dir)
-	} else if r.marker == nil {
+	kept := findKept(ctx, r.dir).list()
+	switch {
+	case r.marker == nil:
 		fmt.Fprintf(w, "%s had no server or agent; removed leftovers elsewhere\n", r.dir)
-	} else {
+	case len(kept) > 0:
+		fmt.Fprintf(w, "removed skiff from %s, and everything that ran from it\n", r.what)
+	default:
 		fmt.Fprintf(w, "removed %s and everything that ran from it\n", r.what)
 	}
 	if r.marker != nil && r.marker.RuntimeEndpoint != "" {
@@ -228,8 +238,8 @@ func (r *remover) report(ctx context.Context, w io.Writer) {
 	for _, note := range r.notes {
 		fmt.Fprintln(w, note)
 	}
-	if lines := findKept(ctx, r.dir).list(); len(lines) > 0 {
-		fmt.Fprintf(w, "kept, for a new installation to take over:\n  %s\n", strings.Join(lines, "\n  "))
+	if len(kept) > 0 {
+		fmt.Fprintf(w, "kept, for a new installation to take over:\n  %s\n", strings.Join(kept, "\n  "))
 		first := ""
 		if self, err := os.Executable(); err == nil {
 			if _, err := os.Stat(self); err != nil {

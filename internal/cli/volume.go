@@ -185,14 +185,20 @@ func writeVolumes(w io.Writer, list []volumeadmin.Volume, now time.Time) error {
 	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	trash := !slices.ContainsFunc(list, func(v volumeadmin.Volume) bool { return v.State != volumeadmin.Deleted })
 	if trash {
-		fmt.Fprintln(table, "CLAIM\tVOLUME\tNODE\tSIZE\tDELETED\tERASED IN")
+		fmt.Fprintln(table, "CLAIM\tVOLUME\tNODE\tSIZE\tCREATED\tDELETED\tERASED IN")
 	} else {
 		fmt.Fprintln(table, "CLAIM\tVOLUME\tNODE\tSTATE\tPATH")
+	}
+	ago := func(t time.Time) string {
+		if t.IsZero() {
+			return "unknown"
+		}
+		return duration.HumanDuration(max(now.Sub(t), 0)) + " ago"
 	}
 	for _, v := range list {
 		row := []string{v.ClaimKey(), v.Name, v.Node, string(v.State), v.Path}
 		if trash {
-			row = append(row[:3], "unknown", duration.HumanDuration(max(now.Sub(v.Deleted), 0))+" ago", duration.HumanDuration(max(v.Expires.Sub(now), 0)))
+			row = append(row[:3], "unknown", ago(v.Created), ago(v.Deleted), duration.HumanDuration(max(v.Expires.Sub(now), 0)))
 			if v.Bytes > 0 {
 				row[3] = printable.Bytes(v.Bytes)
 			}

@@ -50,7 +50,8 @@ func (s selection) choose(c *cli.Context) (*volumeClient, []volumeadmin.Volume, 
 		named, fitting := slices.DeleteFunc(slices.Clone(client.volumes), other), slices.DeleteFunc(client.in(s.states...), other)
 		switch {
 		case len(named) == 0:
-			return nil, nil, fmt.Errorf("volume %s: there is no volume %s; `skiff volume list` and `skiff volume list --deleted` show their claims as NAMESPACE/CLAIM", c.Command.Name, name)
+			return nil, nil, fmt.Errorf("volume %s: there is no volume %s%s `skiff volume list` and `skiff volume list --deleted` show their claims as NAMESPACE/CLAIM",
+				c.Command.Name, name, cmp.Or(s.suggest(client, name), ";"))
 		case len(fitting) == 0:
 			return nil, nil, fmt.Errorf("volume %s: %s is not %s, but %s; nothing was changed", c.Command.Name, name, s.what, named[0].State)
 		case len(fitting) > 1:
@@ -60,6 +61,20 @@ func (s selection) choose(c *cli.Context) (*volumeClient, []volumeadmin.Volume, 
 		chosen = append(chosen, fitting[0])
 	}
 	return client, chosen, nil
+}
+
+// suggest names a claim that is similar to a mistyped one, unless the command takes data away.
+func (s selection) suggest(client *volumeClient, name string) string {
+	if client.Command.Name != "undelete" {
+		return ""
+	}
+	var claims []string
+	for _, v := range client.in(s.states...) {
+		if claims = append(claims, printable.Text(v.ClaimKey())); v.Claim == name {
+			return ", did you mean " + printable.Text(v.ClaimKey()) + "?"
+		}
+	}
+	return didYouMean(name, claims)
 }
 
 func undeleteVolumes(c *cli.Context) error {
@@ -79,6 +94,12 @@ func undeleteVolumes(c *cli.Context) error {
 		rival := func(o volumeadmin.Volume) bool { return o.ClaimKey() == v.ClaimKey() && o.Path != v.Path }
 		if slices.ContainsFunc(chosen, rival) {
 			errs = append(errs, fmt.Errorf("volume undelete: claim %s has had several volumes; choose one: skiff volume undelete %s", v.ClaimKey(), v.Name))
+			continue
+		}
+		// Otherwise, the same command would swap the volumes back.
+		undone := func(o volumeadmin.Volume) bool { return o.ClaimKey() == v.ClaimKey() && o.Chosen }
+		if c.Bool("replace") && !c.IsSet("as") && !slices.Contains(c.Args().Slice(), v.Name) && slices.ContainsFunc(client.in(volumeadmin.State(corev1.VolumeBound)), undone) {
+			errs = append(errs, fmt.Errorf("volume undelete: claim %s has the volume that was chosen for it, so nothing was changed; to replace that as well: skiff volume undelete %s --replace", v.ClaimKey(), v.Name))
 			continue
 		}
 		errs = append(errs, client.undelete(v))

@@ -2,6 +2,7 @@ package volumeapi
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -25,6 +26,13 @@ const (
 	Finalizer = "external-provisioner.volume.kubernetes.io/finalizer"
 	// AnnotationTrash is "false" on a PersistentVolume that is erased at once when it is reclaimed.
 	AnnotationTrash = "skiff/trash"
+	// AnnotationChosen is "true" on a PersistentVolume that an administrator prefers to the other volumes that its
+	// claim has had. Undelete sets it.
+	AnnotationChosen = "skiff/chosen"
+
+	// maxRecordedClaim is the size in bytes of the largest claim that a Record has whole. Tenants write claims, and
+	// a node keeps one for each volume in its trash.
+	maxRecordedClaim = 32 << 10
 )
 
 // Serves reports whether storage classes with this provisioner can have local volumes.
@@ -35,6 +43,11 @@ func Serves(provisioner string) bool {
 // IsLocal reports whether Skiff has provisioned the volume, or has taken it over from k3s.
 func IsLocal(v *corev1.PersistentVolume) bool {
 	return v.Annotations[volume.AnnDynamicallyProvisioned] == Provisioner
+}
+
+// IsChosen reports whether the volume, which may be nil, has AnnotationChosen.
+func IsChosen(v *corev1.PersistentVolume) bool {
+	return v != nil && v.Annotations[AnnotationChosen] == "true"
 }
 
 // IsReclaimed reports whether the volume is about to be deleted, because no claim has it any more.
@@ -121,13 +134,20 @@ func ClaimRef(c *corev1.PersistentVolumeClaim) *corev1.ObjectReference {
 }
 
 // RecordOf returns the Record of a claim and a volume, either of which may be nil. It leaves out what
-// changes by itself, and shares the rest with them.
+// changes by itself, and shares the rest with them. Of a very large claim, it only has what binds it.
 func RecordOf(claim *corev1.PersistentVolumeClaim, v *corev1.PersistentVolume) (r Record) {
 	lasting := func(m *metav1.ObjectMeta) metav1.ObjectMeta {
 		return metav1.ObjectMeta{Namespace: m.Namespace, Name: m.Name, Labels: m.Labels, Annotations: m.Annotations}
 	}
 	if claim != nil {
 		r.Claim = &corev1.PersistentVolumeClaim{ObjectMeta: lasting(&claim.ObjectMeta), Spec: claim.Spec}
+		if text, err := json.Marshal(r.Claim); err != nil || len(text) > maxRecordedClaim {
+			r.Claim.Labels, r.Claim.Annotations = nil, nil
+			r.Claim.Spec = corev1.PersistentVolumeClaimSpec{
+				AccessModes: slices.Compact(slices.Sorted(slices.Values(claim.Spec.AccessModes))), StorageClassName: ptr.To(volume.GetPersistentVolumeClaimClass(claim)),
+				Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *claim.Spec.Resources.Requests.Storage()}},
+			}
+		}
 	}
 	if v != nil {
 		r.Volume = &corev1.PersistentVolume{ObjectMeta: lasting(&v.ObjectMeta), Spec: v.Spec}

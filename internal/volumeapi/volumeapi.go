@@ -38,7 +38,7 @@ const (
 )
 
 // MaxMessage is the maximum size in bytes of a request, and of a response other than an Inventory. The
-// annotations of each of two objects can have 256 KiB.
+// annotations of a PersistentVolume can have 256 KiB, and six times that in JSON.
 const MaxMessage = 2 << 20
 
 // Record has the objects of a volume, which the node keeps on the volume's disk, so that they can be
@@ -116,6 +116,8 @@ type Volume struct {
 	Claim     string `json:"claim"`
 	// Path is the directory with the files.
 	Path string `json:"path"`
+	// Created is when the directory was made, zero if the file system does not know.
+	Created time.Time `json:"created,omitzero"`
 	// Deleted is when the volume was moved to the trash, zero if it is not there.
 	Deleted time.Time `json:"deleted,omitzero"`
 	// Expires is the earliest time at which it is erased, zero if that is unknown.

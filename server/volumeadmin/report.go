@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,7 +19,7 @@ import (
 const (
 	// nodeTimeout bounds the requests to all nodes, and concurrency their number at a time.
 	nodeTimeout, concurrency = 4 * time.Second, 16
-	// maxProblems is the number of problems that one node can report.
+	// maxProblems is the number of problems that one node can report, and that of displaced volumes.
 	maxProblems = 10
 )
 
@@ -46,6 +44,8 @@ type Volume struct {
 	State State  `json:"state"`
 	// NoTrash is true if its node erases volumes at once.
 	NoTrash bool `json:"noTrash,omitempty"`
+	// Chosen is true if its PersistentVolume has volumeapi.AnnotationChosen.
+	Chosen bool `json:"chosen,omitempty"`
 }
 
 // ClaimKey returns NAMESPACE/NAME of the volume's claim, or of its last one.
@@ -73,6 +73,8 @@ type objects struct {
 	before, after map[string]*corev1.PersistentVolume
 	// awaited are the names of the volumes that are being provisioned.
 	awaited map[string]bool
+	// claims are the claims by NAMESPACE/NAME.
+	claims map[string]*corev1.PersistentVolumeClaim
 }
 
 func (s *Server) report(ctx context.Context) (*Report, error) {
@@ -85,9 +87,11 @@ func (s *Server) report(ctx context.Context) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.awaited, err = s.awaited(ctx); err != nil {
+	claims, err := s.Client.CoreV1().PersistentVolumeClaims("").List(ctx, metav1.ListOptions{})
+	if err != nil {
 		return nil, err
 	}
+	o.setClaims(claims.Items)
 	if o.after, err = s.volumes(ctx); err != nil {
 		return nil, err
 	}
@@ -106,18 +110,12 @@ func (s *Server) volumes(ctx context.Context) (map[string]*corev1.PersistentVolu
 	return byName, nil
 }
 
-func (s *Server) awaited(ctx context.Context) (map[string]bool, error) {
-	list, err := s.Client.CoreV1().PersistentVolumeClaims("").List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, err
+func (o *objects) setClaims(list []corev1.PersistentVolumeClaim) {
+	o.awaited, o.claims = map[string]bool{}, map[string]*corev1.PersistentVolumeClaim{}
+	for i := range list {
+		c := &list[i]
+		o.claims[c.Namespace+"/"+c.Name], o.awaited[volumeapi.NameFor(c)] = c, c.Spec.VolumeName == ""
 	}
-	names := map[string]bool{}
-	for i := range list.Items {
-		if c := &list.Items[i]; c.Spec.VolumeName == "" {
-			names[volumeapi.NameFor(c)] = true
-		}
-	}
-	return names, nil
 }
 
 func (s *Server) askNodes(ctx context.Context) ([]answer, error) {
@@ -183,7 +181,7 @@ func compare(answers []answer, o objects) *Report {
 	slices.SortFunc(r.Volumes, func(a, b Volume) int {
 		return cmp.Or(cmp.Compare(a.ClaimKey(), b.ClaimKey()), a.Deleted.Compare(b.Deleted), cmp.Compare(a.Name, b.Name))
 	})
-	r.Problems = append(r.Problems, r.unmatched()...)
+	r.Problems = slices.Concat(r.Problems, r.unmatched(), o.displaced(r.Volumes))
 	return r
 }
 
@@ -223,35 +221,6 @@ func (v Volume) claimedAs(pv *corev1.PersistentVolume) Volume {
 	if ref := pv.Spec.ClaimRef; ref != nil {
 		v.Namespace, v.Claim = ref.Namespace, ref.Name
 	}
+	v.Chosen = volumeapi.IsChosen(pv)
 	return v
-}
-
-// unmatched returns the problems of volumes that only the cluster has, or only a node.
-func (r *Report) unmatched() (list []volumeapi.Problem) {
-	var orphans []Volume
-	for _, v := range r.Volumes {
-		switch v.State {
-		case Orphaned:
-			orphans = append(orphans, v)
-		case Missing:
-			list = append(list, volumeapi.Problem{
-				What: fmt.Sprintf("the data of claim %s is not on node %s: %s does not exist", v.ClaimKey(), v.Node, v.Path),
-				Do:   "mount its disk, or copy the directory into the node's directory for volumes",
-			})
-		}
-	}
-	if len(orphans) == 0 {
-		return list
-	}
-	what := fmt.Sprintf("node %s has data of claim %s that the cluster does not know", orphans[0].Node, oneLine(orphans[0].ClaimKey()))
-	if len(orphans) > 1 {
-		what += fmt.Sprintf(", and %d more volumes are orphaned", len(orphans)-1)
-	}
-	return append(list, volumeapi.Problem{What: what, Do: "see `skiff volume list`; `skiff volume undelete --all-orphaned` takes the volumes over, and `skiff volume delete VOLUME` moves one to the trash"})
-}
-
-// oneLine bounds a text from a node.
-func oneLine(text string) string {
-	line, _, _ := strings.Cut(text[:min(len(text), 600)], "\n")
-	return line
 }

@@ -200,11 +200,13 @@ func (s *Server) reserve(ctx context.Context, v *found, claim *corev1.Persistent
 		if v.isTaken() || pv.Spec.ClaimRef != nil && *pv.Spec.ClaimRef == *volumeapi.ClaimRef(claim) {
 			return nil
 		}
+		pv.Annotations[volumeapi.AnnotationChosen] = "true"
 		pv.Spec.ClaimRef = volumeapi.ClaimRef(claim)
 		_, err := api.Update(ctx, pv, metav1.UpdateOptions{})
 		return ignoreRace(err)
 	}
 	pv := volumeapi.NewVolume(v.Name, claim, v.node, restored.Path)
+	pv.Annotations[volumeapi.AnnotationChosen] = "true"
 	if last := restored.Volume; last != nil {
 		pv.Labels = last.Labels
 		if last.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain {

@@ -64,7 +64,7 @@ func TestCompare(t *testing.T) {
 		"node silent":               {node: answer{err: errors.New("timeout")}, before: bound, after: bound, want: "[Unknown]"},
 		"another node's, or copied": {node: has(live), before: newVolume("pv", other, corev1.VolumeBound), after: newVolume("pv", other, corev1.VolumeBound), want: "[Unknown]"},
 	} {
-		o := objects{map[string]*corev1.PersistentVolume{}, map[string]*corev1.PersistentVolume{}, map[string]bool{"pv": test.awaited}}
+		o := objects{before: map[string]*corev1.PersistentVolume{}, after: map[string]*corev1.PersistentVolume{}, awaited: map[string]bool{"pv": test.awaited}}
 		if o.before["pv"] = test.before; test.after != nil {
 			o.after["pv"] = test.after
 		}
@@ -76,6 +76,34 @@ func TestCompare(t *testing.T) {
 		}
 		if fmt.Sprint(states) != test.want || len(r.Problems) != test.problems {
 			t.Errorf("%s: %+v, want %s and %d problems", what, r, test.want, test.problems)
+		}
+	}
+}
+
+func TestDisplaced(t *testing.T) {
+	fresh, chosen := newVolume("new", box, corev1.VolumeBound), newVolume("chosen", box, corev1.VolumeBound)
+	chosen.Annotations[volumeapi.AnnotationChosen] = "true"
+	ending := claim("data", "new")
+	ending.DeletionTimestamp = &metav1.Time{}
+	for what, test := range map[string]struct {
+		state State
+		claim *corev1.PersistentVolumeClaim
+		want  string
+	}{
+		"created again":            {Deleted, claim("data", "new"), "skiff volume undelete shop/data --replace"},
+		"created again, retained":  {"Released", claim("data", "new"), "its earlier data is released"},
+		"created from an export":   {Deleted, claim("data", "pv"), "skiff volume undelete pv"},
+		"somebody has decided":     {Deleted, claim("data", "chosen"), ""},
+		"another claim":            {Deleted, claim("other", "new"), ""},
+		"no pod has used it":       {Deleted, claim("data", ""), ""},
+		"deleted again":            {Deleted, ending, ""},
+		"reported as orphaned too": {Orphaned, claim("data", "new"), ""},
+	} {
+		o := objects{after: map[string]*corev1.PersistentVolume{"new": fresh, "chosen": chosen}}
+		o.setClaims([]corev1.PersistentVolumeClaim{*test.claim})
+		v := Volume{Volume: trashed, State: test.state}
+		if got := o.displaced([]Volume{v, v}); len(got) != min(len(test.want), 1) || !strings.Contains(fmt.Sprint(got), test.want) {
+			t.Errorf("%s: %q, want %q", what, got, test.want)
 		}
 	}
 }

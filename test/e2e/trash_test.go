@@ -135,10 +135,16 @@ func TestTrash(t *testing.T) {
 			old := k.awaitVolumes("Deleted", "--deleted", "-n", ns)[0]
 			k.apply(diaryApp(ns, "local"))
 			k.awaitDiary(ns, 1)
+			k.says("claim "+ns+"/data has a new volume", "status", "-o", "json")
+			k.refuses("did you mean "+ns+"/data?", "volume", "undelete", "data")
 			k.refuses("claim "+ns+"/data exists, so nothing was changed", "volume", "undelete", ns+"/data")
 			k.Skiff("volume", "undelete", ns+"/data", "--replace")
 			k.awaitDiary(ns, 2)
 			replaced := k.awaitVolumes("Deleted", "--deleted", "-n", ns)[0]
+			k.refuses("skiff volume undelete "+replaced.Name+" --replace", "volume", "undelete", ns+"/data", "--replace")
+			if r := k.Run("skiff", "status", "-o", "json"); strings.Contains(r.Stdout, "claim "+ns+"/data") {
+				k.t.Errorf("status after the undelete: %s", r.Stdout)
+			}
 			k.Skiff("volume", "undelete", replaced.Name, "--as", ns+"/other")
 			if list := k.awaitVolumes("Bound Bound", "-n", ns); list[0].Name != old.Name || list[1].Claim != "other" {
 				k.t.Errorf("volumes: %+v", list)
@@ -268,5 +274,14 @@ func TestVolumeDisk(t *testing.T) {
 	k.apply(diaryApp("shop", "local"))
 	k.awaitDiary("shop", 2)
 	k.awaitDiary("new", 1)
+	volumes := k.awaitVolumes("Bound Bound")
 	k.Stop()
+
+	// A share that is mounted in a volume stops --delete-data before it has erased anything.
+	share := filepath.Join(volumes[0].Path, "share")
+	check(os.Mkdir(share, 0o700))
+	check(unix.Mount(t.TempDir(), share, "", unix.MS_BIND, ""))
+	k.refuses("run `umount "+share+"` first", "uninstall", "--yes", "--delete-data")
+	check(unix.Unmount(share, 0))
+	k.says("deleted for good:\n  volume new/data: "+volumes[0].Path+"\n  volume shop/data", "uninstall", "--yes", "--delete-data")
 }

@@ -1,6 +1,7 @@
 package localvolume
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skiff/agent/kubelet/localvolume/projectquota"
+	"skiff/internal/mounts"
 	"skiff/internal/rmtree"
 )
 
@@ -24,10 +26,19 @@ func erase(path string) error {
 	}
 	project := projectquota.Of(path)
 	if err := rmtree.Remove(path); err != nil {
-		return fmt.Errorf("erase %s: %w", path, err)
+		return cmp.Or(checkUnmounted(path), fmt.Errorf("erase %s: %w", path, err))
 	}
 	project.Free(filepath.Dir(path))
 	return nil
+}
+
+// checkUnmounted returns an error if something is mounted in one of these volumes. Its files are somebody else's.
+func checkUnmounted(paths ...string) error {
+	points, err := mounts.At(paths...)
+	if len(points) > 0 {
+		return fmt.Errorf("something is mounted in a volume that is to be erased; run `umount %s` first", points[0])
+	}
+	return err
 }
 
 // condemn is the point of no return for the volume at from, which is one of p's paths.
@@ -52,17 +63,23 @@ func (d directory) eraseAll(prefix string) error {
 
 // EraseAll erases the volumes and the trash of the stopped node with this data directory, and the files that
 // describe them. Outside of the data directory, it leaves the volumes that this node is not known to have used
-// last; Stored still lists them. If a disk is missing, it erases nothing.
+// last; Stored still lists them. If a disk is missing, or something is mounted in a volume, it erases nothing.
 func EraseAll(dataDir string) error {
 	d, err := readDisks(dataDir)
 	if err != nil {
 		return err
 	}
 	dirs := append([]directory{d.main()}, d.Others...)
-	for _, dir := range dirs {
-		if err := d.check(dir); err != nil {
-			return err
-		}
+	stored, err := Stored(dataDir)
+	if err != nil {
+		return err
+	}
+	var paths []string
+	for _, v := range stored {
+		paths = append(paths, v.Path)
+	}
+	if err := checkUnmounted(paths...); err != nil {
+		return err
 	}
 	for _, dir := range dirs {
 		if err := dir.eraseVolumes(func(p place) bool { return dir == d.main() || p.record().Node == d.Node }); err != nil {

@@ -5,6 +5,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"skiff/internal/atomicfile"
 	"skiff/internal/volumeapi"
@@ -28,6 +31,7 @@ func (p place) record() (r record) {
 // describe returns the names of the volume and of its last claim.
 func (p place) describe() volumeapi.Volume {
 	v, _ := parseName(p.name)
+	v.Created = cmp.Or(birth(p.live()), birth(p.trashed()))
 	r := p.record()
 	if r.Volume != nil {
 		v.Name = r.Volume.Name
@@ -36,6 +40,15 @@ func (p place) describe() volumeapi.Volume {
 		v.Namespace, v.Claim = r.Claim.Namespace, r.Claim.Name
 	}
 	return v
+}
+
+// birth returns when a directory was made, zero if that is unknown.
+func birth(path string) time.Time {
+	var st unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &st) != nil || st.Mask&unix.STATX_BTIME == 0 {
+		return time.Time{}
+	}
+	return time.Unix(st.Btime.Sec, 0)
 }
 
 // remember updates the record of a volume with those objects that are not nil. It only writes changes.

@@ -192,6 +192,9 @@ func (m *Manager) measure(ctx context.Context, e entry) error {
 	if ctx.Err() != nil {
 		return nil
 	}
+	if s, err := e.dir.space(); err == nil && s.size > 0 { // a tree that is too deep to be measured counts as huge
+		usage.Bytes = min(usage.Bytes, s.size-s.free)
+	}
 	e.setUsage(usage)
 	return m.ifTrashed(e, e.save)
 }

@@ -55,6 +55,23 @@ func TestUndelete(t *testing.T) {
 	}
 }
 
+// TestHostileVolume checks what a tenant's claim and files can make of a volume in the trash.
+func TestHostileVolume(t *testing.T) {
+	n := newNode(t, Options{})
+	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "data", Annotations: map[string]string{"a": strings.Repeat("<", 250_000)}}}
+	claim.Spec.Selector = &metav1.LabelSelector{MatchLabels: claim.Annotations}
+	path := n.create(volumeapi.Request{Name: name, Record: volumeapi.RecordOf(claim, nil)}, 1)
+	must(t, os.MkdirAll(path+strings.Repeat("/d", 250), 0o700))
+	must(t, n.delete(path))
+	if info, err := os.Stat(n.place(name).recordFile()); err != nil || info.Size() > 1000 {
+		t.Errorf("the record: %+v, %v", info, err)
+	}
+	disk, err := directory(n.dir).space()
+	if v := n.inventory().Volumes[0]; err != nil || v.Bytes == 0 || v.Bytes > disk.size {
+		t.Errorf("%d bytes on a disk with %d: %v", v.Bytes, disk.size, err)
+	}
+}
+
 // TestRestoredCluster checks that a cluster which has a deleted volume again gets its files, never an empty directory.
 func TestRestoredCluster(t *testing.T) {
 	n := newNode(t, Options{})

@@ -15,6 +15,9 @@ import (
 	"skiff/server/reconcile/pods"
 )
 
+// mayExist replaces upstream's "Data on the volume is lost!", which makes people give up data that is still on its disk.
+const mayExist = "Its data may still exist: for a local volume, see `skiff volume list`"
+
 func (r *reconciler) syncClaim(ctx context.Context, key string) (reconcile.Result, error) {
 	current := r.wroteClaims.Satisfied(key)
 	c := get[corev1.PersistentVolumeClaim](r.claims, key)
@@ -126,11 +129,11 @@ func (r *reconciler) syncRequest(ctx context.Context, c *corev1.PersistentVolume
 // syncBoundClaim checks that a claim still has its volume.
 func (r *reconciler) syncBoundClaim(ctx context.Context, c *corev1.PersistentVolumeClaim) error {
 	if c.Spec.VolumeName == "" {
-		return r.lose(ctx, c, "ClaimLost", "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!")
+		return r.lose(ctx, c, "ClaimLost", "Bound claim has lost reference to PersistentVolume. "+mayExist)
 	}
 	v := get[corev1.PersistentVolume](r.volumes, c.Spec.VolumeName)
 	if v == nil {
-		return r.lose(ctx, c, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!")
+		return r.lose(ctx, c, "ClaimLost", "Bound claim has lost its PersistentVolume. "+mayExist)
 	}
 	if v.Spec.ClaimRef != nil && !volume.IsVolumeBoundToClaim(v, c) {
 		return r.lose(ctx, c, "ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly")

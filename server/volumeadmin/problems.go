@@ -1,0 +1,67 @@
+package volumeadmin
+
+import (
+	"fmt"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"skiff/internal/volumeapi"
+)
+
+// displaced returns a problem for each claim that exists, while a volume that it had before is in the trash or
+// released. Manifests, charts and StatefulSets create a deleted claim again, and the application then runs without its data.
+func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
+	reported := map[string]bool{}
+	for _, v := range volumes {
+		key := v.ClaimKey()
+		c, where := o.claims[key], map[State]string{Deleted: "in the trash", State(corev1.VolumeReleased): "released"}[v.State]
+		if c == nil || where == "" || c.DeletionTimestamp != nil || volumeapi.IsEphemeral(c) || reported[key] || len(list) == maxProblems {
+			continue
+		}
+		switch present := o.after[c.Spec.VolumeName]; {
+		case c.Spec.VolumeName == v.Name:
+			list = append(list, volumeapi.Problem{What: fmt.Sprintf("claim %s waits for its volume, which is %s", key, where), Do: "skiff volume undelete " + v.Name})
+		case present != nil && !volumeapi.IsChosen(present):
+			list = append(list, volumeapi.Problem{
+				What: fmt.Sprintf("claim %s has a new volume, and its earlier data is %s", key, where),
+				Do: fmt.Sprintf("to get that data back: skiff volume undelete %s --replace; to go on without it: skiff kubectl annotate pv %s %s=true",
+					key, present.Name, volumeapi.AnnotationChosen),
+			})
+		default:
+			continue
+		}
+		reported[key] = true
+	}
+	return list
+}
+
+// unmatched returns the problems of volumes that only the cluster has, or only a node.
+func (r *Report) unmatched() (list []volumeapi.Problem) {
+	var orphans []Volume
+	for _, v := range r.Volumes {
+		switch v.State {
+		case Orphaned:
+			orphans = append(orphans, v)
+		case Missing:
+			list = append(list, volumeapi.Problem{
+				What: fmt.Sprintf("the data of claim %s is not on node %s: %s does not exist", v.ClaimKey(), v.Node, v.Path),
+				Do:   "mount its disk, or copy the directory into the node's directory for volumes",
+			})
+		}
+	}
+	if len(orphans) == 0 {
+		return list
+	}
+	what := fmt.Sprintf("node %s has data of claim %s that the cluster does not know", orphans[0].Node, oneLine(orphans[0].ClaimKey()))
+	if len(orphans) > 1 {
+		what += fmt.Sprintf(", and %d more volumes are orphaned", len(orphans)-1)
+	}
+	return append(list, volumeapi.Problem{What: what, Do: "see `skiff volume list`; `skiff volume undelete --all-orphaned` takes the volumes over, and `skiff volume delete VOLUME` moves one to the trash"})
+}
+
+// oneLine bounds a text from a node.
+func oneLine(text string) string {
+	line, _, _ := strings.Cut(text[:min(len(text), 600)], "\n")
+	return line
+}
