@@ -94,8 +94,10 @@ func (p *parser) volumes() localvolume.Options {
 type volumeClient struct {
 	*cli.Context
 	api rest.Interface
-	// volumes are those that the flags select.
-	volumes []volumeadmin.Volume
+	// all are the cluster's volumes, and volumes those that the flags select.
+	all, volumes []volumeadmin.Volume
+	// unasked are the nodes whose volumes are unknown.
+	unasked []string
 }
 
 // askVolumes reads the cluster's volumes, and warns of the nodes that could not be asked.
@@ -109,7 +111,8 @@ func askVolumes(c *cli.Context) (*volumeClient, error) {
 	if err := v.send(v.api.Get().AbsPath(volumeadmin.Path), &report); err != nil {
 		return nil, err
 	}
-	for _, node := range slices.Sorted(maps.Keys(report.Unasked)) {
+	v.all, v.unasked = slices.Clone(report.Volumes), slices.Sorted(maps.Keys(report.Unasked))
+	for _, node := range v.unasked {
 		fmt.Fprintf(c.App.ErrWriter, "Warning: the volumes on node %s are unknown: %s\n", node, printable.Text(report.Unasked[node]))
 	}
 	v.volumes = slices.DeleteFunc(report.Volumes, func(v volumeadmin.Volume) bool {

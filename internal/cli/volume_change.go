@@ -96,16 +96,38 @@ func undeleteVolumes(c *cli.Context) error {
 			errs = append(errs, fmt.Errorf("volume undelete: claim %s has had several volumes; choose one: skiff volume undelete %s", v.ClaimKey(), v.Name))
 			continue
 		}
-		// Otherwise, the same command would swap the volumes back.
-		undone := func(o volumeadmin.Volume) bool { return o.ClaimKey() == v.ClaimKey() && o.Chosen }
-		if c.Bool("replace") && !c.IsSet("as") && !slices.Contains(c.Args().Slice(), v.Name) && slices.ContainsFunc(client.in(volumeadmin.State(corev1.VolumeBound)), undone) {
-			errs = append(errs, fmt.Errorf("volume undelete: claim %s has the volume that was chosen for it, so nothing was changed; to replace that as well: skiff volume undelete %s --replace", v.ClaimKey(), v.Name))
+		if why := client.doubt(v); why != "" {
+			errs = append(errs, fmt.Errorf("volume undelete: %s; nothing was changed. If this is the volume that you want, run the command with %s instead", printable.Text(why), printable.Text(v.Name)))
 			continue
 		}
 		errs = append(errs, client.undelete(v))
 	}
 	return errors.Join(errs...)
 }
+
+// doubt returns why a volume has to be named itself, "" if it was, or need not be. That it has belonged to a claim is
+// only its node's word.
+func (c *volumeClient) doubt(v volumeadmin.Volume) string {
+	if slices.Contains(c.Args().Slice(), v.Name) {
+		return ""
+	}
+	if len(c.unasked) > 0 && c.Args().Present() && !c.IsSet("node") {
+		return fmt.Sprintf("node %s has a volume of claim %s, but node %s may have another one", v.Node, v.ClaimKey(), c.unasked[0])
+	}
+	for _, present := range c.all {
+		switch claim := cmp.Or(c.String("as"), v.ClaimKey()); {
+		case !c.Bool("replace") || present.ClaimKey() != claim || present.Name == v.Name || !slices.Contains(claimed, present.State):
+		case present.Chosen: // the same command must not swap the volumes back
+			return fmt.Sprintf("claim %s has the volume that was chosen for it", claim)
+		case present.Node != v.Node:
+			return fmt.Sprintf("claim %s is on node %s, and its pods and their Secrets would move to node %s", claim, present.Node, v.Node)
+		}
+	}
+	return ""
+}
+
+// claimed are the states of volumes that a claim may have.
+var claimed = []volumeadmin.State{volumeadmin.State(corev1.VolumeBound), volumeadmin.Unknown, volumeadmin.Missing}
 
 // undelete repeats the order until the volume has its claim.
 func (c *volumeClient) undelete(v volumeadmin.Volume) error {

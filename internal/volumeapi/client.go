@@ -66,7 +66,13 @@ func (c Client) Delete(ctx context.Context, node string, d Deletion) error {
 
 // Undelete takes a volume out of the trash, if it is there.
 func (c Client) Undelete(ctx context.Context, node, path string) (r Restored, err error) {
-	err = c.post(ctx, node, UndeletePath, Target{path}, &r)
+	err = c.post(ctx, node, UndeletePath, Undeletion{Target: Target{path}}, &r)
+	return r, err
+}
+
+// Describe returns what Undelete would, and changes nothing.
+func (c Client) Describe(ctx context.Context, node, path string) (r Restored, err error) {
+	err = c.post(ctx, node, UndeletePath, Undeletion{Target: Target{path}, DryRun: true}, &r)
 	return r, err
 }
 

@@ -4,7 +4,7 @@
 //	GET  /localVolumes           → Inventory
 //	POST /localVolumes           Request → Response: create a volume, or change its size
 //	POST /localVolumes/delete    Deletion: move a volume to the trash
-//	POST /localVolumes/undelete  Target → Restored: take a volume out of the trash, if it is there
+//	POST /localVolumes/undelete  Undeletion → Restored: take a volume out of the trash, if it is there
 //	POST /localVolumes/purge     Target: erase a volume that is in the trash
 //
 // All of them can be repeated. Errors are plain text. Client sends the requests.
@@ -90,6 +90,13 @@ type Deletion struct {
 	// SkipTrash erases the volume at once.
 	SkipTrash bool `json:"skipTrash,omitempty"`
 	Record
+}
+
+// Undeletion orders a volume to be taken out of the trash.
+type Undeletion struct {
+	Target
+	// DryRun only returns the answer.
+	DryRun bool `json:"dryRun,omitempty"`
 }
 
 // Restored is a volume that is not in the trash.

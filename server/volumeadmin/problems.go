@@ -24,14 +24,27 @@ func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 			list = append(list, volumeapi.Problem{What: fmt.Sprintf("claim %s waits for its volume, which is %s", key, where), Do: "skiff volume undelete " + v.Name})
 		case present != nil && !volumeapi.IsChosen(present):
 			list = append(list, volumeapi.Problem{
-				What: fmt.Sprintf("claim %s has a new volume, and its earlier data is %s", key, where),
-				Do: fmt.Sprintf("to get that data back: skiff volume undelete %s --replace; to go on without it: skiff kubectl annotate pv %s %s=true",
+				What: fmt.Sprintf("claim %s has a new volume, while node %s has an earlier one that is %s", key, v.Node, where),
+				Do: fmt.Sprintf("to get that one back: skiff volume undelete %s --replace; to go on without it: skiff kubectl annotate pv %s %s=true",
 					key, present.Name, volumeapi.AnnotationChosen),
 			})
 		default:
 			continue
 		}
 		reported[key] = true
+	}
+	return list
+}
+
+// unfinished returns a problem for each undelete that was interrupted before it had created the claim.
+func (o objects) unfinished(volumes []Volume) (list []volumeapi.Problem) {
+	for _, v := range volumes {
+		if v.Chosen && v.State == State(corev1.VolumeAvailable) && o.claims[v.ClaimKey()] == nil {
+			list = append(list, volumeapi.Problem{
+				What: fmt.Sprintf("the undelete of volume %s is not finished: whoever creates claim %s gets its data", v.Name, v.ClaimKey()),
+				Do:   "run `skiff volume undelete " + v.Name + "` again, with --as for another claim",
+			})
+		}
 	}
 	return list
 }

@@ -181,7 +181,7 @@ func compare(answers []answer, o objects) *Report {
 	slices.SortFunc(r.Volumes, func(a, b Volume) int {
 		return cmp.Or(cmp.Compare(a.ClaimKey(), b.ClaimKey()), a.Deleted.Compare(b.Deleted), cmp.Compare(a.Name, b.Name))
 	})
-	r.Problems = slices.Concat(r.Problems, r.unmatched(), o.displaced(r.Volumes))
+	r.Problems = slices.Concat(r.Problems, r.unmatched(), o.unfinished(r.Volumes), o.displaced(r.Volumes))
 	return r
 }
 
@@ -190,7 +190,7 @@ func compare(answers []answer, o objects) *Report {
 func (o objects) classify(node *corev1.Node, stored volumeapi.Volume) (Volume, bool) {
 	v, pv := Volume{Volume: stored, Node: node.Name}, o.after[stored.Name]
 	switch {
-	case !stored.Deleted.IsZero() && (pv == nil || volumeapi.IsReclaimed(pv)):
+	case !stored.Deleted.IsZero() && (pv == nil || volumeapi.IsReclaimed(pv) || volumeapi.HostnameOf(pv) != volumeapi.Hostname(node)):
 		v.State = Deleted
 	case pv == nil && userOf(stored, o.after) != nil:
 		pv = userOf(stored, o.after)

@@ -23,7 +23,7 @@ import (
 // undelete takes the next steps towards a claim with this volume. Each of them leaves a state from which the same
 // order continues, and in which nothing expires:
 //
-//	directory out of the trash ──► PersistentVolume, reserved for the claim's name ──► namespace ──► claim
+//	namespace ──► dry run of the claim ──► directory out of the trash ──► PersistentVolume, reserved for its name ──► claim
 func (s *Server) undelete(ctx context.Context, v *found, o Order) (any, error) {
 	to, err := parseClaim(cmp.Or(o.As, v.claimKey()))
 	if err != nil {
@@ -55,21 +55,54 @@ func (s *Server) undelete(ctx context.Context, v *found, o Order) (any, error) {
 	if waiting, err := s.ensureNamespace(ctx, to.Namespace); waiting != "" || err != nil {
 		return Outcome{waiting}, err
 	}
-	restored, err := s.Nodes.Undelete(ctx, v.node.Name, v.Path)
+	return s.give(ctx, v, to, existing)
+}
+
+// give gives the volume to a claim. existing is the claim that has that name now, nil if there is none.
+func (s *Server) give(ctx context.Context, v *found, to types.NamespacedName, existing *corev1.PersistentVolumeClaim) (Outcome, error) {
+	restored, err := s.Nodes.Describe(ctx, v.node.Name, v.Path)
 	if err != nil {
-		return nil, err
+		return Outcome{}, err
 	}
 	claim := newClaim(to, v, restored.Claim)
-	if err := s.reserve(ctx, v, claim, restored); err != nil {
-		return nil, fmt.Errorf("create PersistentVolume %s: %w", v.Name, err)
+	replaces := existing != nil && (existing.Spec.VolumeName != v.Name || existing.DeletionTimestamp != nil)
+	if existing == nil || replaces {
+		if err := s.tryCreate(ctx, claim, existing); exceedsQuota(err) && v.isReserved() { // the quota still counts the claim that was replaced
+			return Outcome{fmt.Sprintf("the ResourceQuota of namespace %s to have room for the claim", to.Namespace)}, nil
+		} else if err != nil {
+			return Outcome{}, refuse("claim %s would be refused, so nothing was changed: %s", to, oneLine(err.Error()))
+		}
 	}
-	switch {
-	case existing == nil:
-		_, err = s.Client.CoreV1().PersistentVolumeClaims(to.Namespace).Create(ctx, claim, metav1.CreateOptions{})
-	case existing.Spec.VolumeName != v.Name || existing.DeletionTimestamp != nil:
+	if _, err := s.Nodes.Undelete(ctx, v.node.Name, v.Path); err != nil {
+		return Outcome{}, err
+	}
+	if err := s.reserve(ctx, v, claim, restored); err != nil {
+		return Outcome{}, fmt.Errorf("create PersistentVolume %s: %w", v.Name, err)
+	}
+	if replaces {
 		return Outcome{fmt.Sprintf("the present claim %s and its pods to end", to)}, ignoreRace(s.remove(ctx, existing))
 	}
+	if existing == nil {
+		_, err = s.Client.CoreV1().PersistentVolumeClaims(to.Namespace).Create(ctx, claim, metav1.CreateOptions{})
+	}
 	return Outcome{fmt.Sprintf("claim %s to be bound", to)}, ignoreRace(err)
+}
+
+// tryCreate returns the error that creating a claim would, once the one that it replaces, if any, is gone.
+func (s *Server) tryCreate(ctx context.Context, claim, replaced *corev1.PersistentVolumeClaim) error {
+	_, err := s.Client.CoreV1().PersistentVolumeClaims(claim.Namespace).Create(ctx, claim, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+	if exceedsQuota(err) && replaced != nil && volume.GetPersistentVolumeClaimClass(replaced) == *claim.Spec.StorageClassName &&
+		claim.Spec.Resources.Requests.Storage().Cmp(*replaced.Spec.Resources.Requests.Storage()) <= 0 {
+		return nil // quotas are checked last
+	}
+	if apierrors.IsAlreadyExists(err) {
+		return nil
+	}
+	return err
+}
+
+func exceedsQuota(err error) bool {
+	return apierrors.IsForbidden(err) && strings.Contains(err.Error(), "exceeded quota")
 }
 
 // ignoreRace returns nil if somebody else was faster. The repeated order then finds the new state.
@@ -119,6 +152,11 @@ func (v *found) checkFree(to types.NamespacedName) (waiting string, err error) {
 func (v *found) isTaken() bool {
 	ref := v.object.Spec.ClaimRef
 	return ref != nil && ref.UID != "" && !v.isReleased()
+}
+
+// isReserved reports whether an undelete has begun, and the volume waits for its claim.
+func (v *found) isReserved() bool {
+	return volumeapi.IsChosen(v.object) && v.object.Spec.ClaimRef != nil && v.object.Spec.ClaimRef.UID == ""
 }
 
 func (v *found) isReleased() bool {

@@ -15,9 +15,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
 
 	"skiff/internal/volumeapi"
 )
@@ -43,6 +45,8 @@ func newVolume(name string, node *corev1.Node, phase corev1.PersistentVolumePhas
 
 func TestCompare(t *testing.T) {
 	bound, released := newVolume("pv", box, corev1.VolumeBound), newVolume("pv", box, corev1.VolumeReleased)
+	reserved := newVolume("pv", box, corev1.VolumeAvailable)
+	reserved.Annotations[volumeapi.AnnotationChosen] = "true"
 	has := func(v ...volumeapi.Volume) answer { return answer{Inventory: volumeapi.Inventory{Volumes: v}} }
 	for what, test := range map[string]struct {
 		node          answer
@@ -61,6 +65,8 @@ func TestCompare(t *testing.T) {
 		"provisioned meanwhile":     {node: has(), after: bound, want: "[]"},
 		"not on the disk":           {node: has(), before: bound, after: bound, want: "[Missing]", problems: 1},
 		"disk missing":              {node: answer{Inventory: volumeapi.Inventory{Incomplete: true}}, before: bound, after: bound, want: "[Unknown]"},
+		"another node has its name": {node: has(trashed), before: newVolume("pv", other, corev1.VolumeBound), after: newVolume("pv", other, corev1.VolumeBound), want: "[Unknown Deleted]"},
+		"undelete interrupted":      {node: has(live), before: reserved, after: reserved, want: "[Available]", problems: 1},
 		"node silent":               {node: answer{err: errors.New("timeout")}, before: bound, after: bound, want: "[Unknown]"},
 		"another node's, or copied": {node: has(live), before: newVolume("pv", other, corev1.VolumeBound), after: newVolume("pv", other, corev1.VolumeBound), want: "[Unknown]"},
 	} {
@@ -91,7 +97,7 @@ func TestDisplaced(t *testing.T) {
 		want  string
 	}{
 		"created again":            {Deleted, claim("data", "new"), "skiff volume undelete shop/data --replace"},
-		"created again, retained":  {"Released", claim("data", "new"), "its earlier data is released"},
+		"created again, retained":  {"Released", claim("data", "new"), "an earlier one that is released"},
 		"created from an export":   {Deleted, claim("data", "pv"), "skiff volume undelete pv"},
 		"somebody has decided":     {Deleted, claim("data", "chosen"), ""},
 		"another claim":            {Deleted, claim("other", "new"), ""},
@@ -115,10 +121,13 @@ type fakeNode struct {
 	changes []string
 }
 
-func (n *fakeNode) Request(_ context.Context, _, method, path string, _ []byte) (*http.Response, error) {
+func (n *fakeNode) Request(_ context.Context, _, method, path string, request []byte) (*http.Response, error) {
 	var response any = n.Inventory
 	if method == http.MethodPost {
-		response, n.changes = volumeapi.Restored{Target: volumeapi.Target{Path: live.Path}, Record: n.Record}, append(n.changes, path)
+		response = volumeapi.Restored{Target: volumeapi.Target{Path: live.Path}, Record: n.Record}
+	}
+	if method == http.MethodPost && !bytes.Contains(request, []byte("dryRun")) {
+		n.changes = append(n.changes, path)
 	}
 	body, err := json.Marshal(response)
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body))}, err
@@ -169,6 +178,22 @@ func TestRefusals(t *testing.T) {
 		}
 		if len(n.changes) > 0 {
 			t.Errorf("%s: changes %q", what, n.changes)
+		}
+	}
+}
+
+// TestRefusedClaim checks that the present claim stays, and the volume in the trash, if the new claim would be refused.
+func TestRefusedClaim(t *testing.T) {
+	for _, refusal := range []string{"exceeded quota", "denied by a policy"} {
+		n := &fakeNode{Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{trashed}}}
+		client := fake.NewClientset(box, claim("data", ""), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shop"}})
+		client.PrependReactor("create", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
+			return true, nil, apierrors.NewForbidden(corev1.Resource("persistentvolumeclaims"), "data", errors.New(refusal))
+		})
+		_, body := post(n, client, "undelete", `,"replace":true`)
+		deletes := slices.ContainsFunc(client.Actions(), func(a clienttesting.Action) bool { return a.GetVerb() == "delete" })
+		if !strings.Contains(body, "nothing was changed") || !strings.Contains(body, refusal) || deletes || len(n.changes) > 0 {
+			t.Errorf("%s: %s, deletes: %t, on the node: %q", refusal, body, deletes, n.changes)
 		}
 	}
 }

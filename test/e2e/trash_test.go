@@ -141,7 +141,7 @@ func TestTrash(t *testing.T) {
 			k.Skiff("volume", "undelete", ns+"/data", "--replace")
 			k.awaitDiary(ns, 2)
 			replaced := k.awaitVolumes("Deleted", "--deleted", "-n", ns)[0]
-			k.refuses("skiff volume undelete "+replaced.Name+" --replace", "volume", "undelete", ns+"/data", "--replace")
+			k.refuses("run the command with "+replaced.Name, "volume", "undelete", ns+"/data", "--replace")
 			if r := k.Run("skiff", "status", "-o", "json"); strings.Contains(r.Stdout, "claim "+ns+"/data") {
 				k.t.Errorf("status after the undelete: %s", r.Stdout)
 			}
@@ -149,6 +149,22 @@ func TestTrash(t *testing.T) {
 			if list := k.awaitVolumes("Bound Bound", "-n", ns); list[0].Name != old.Name || list[1].Claim != "other" {
 				k.t.Errorf("volumes: %+v", list)
 			}
+		},
+		"quota": func(k keeper, ns string) {
+			k.Kubectl("delete", "namespace", ns)
+			k.awaitVolumes("Deleted", "--deleted", "-n", ns)
+			quota := func(claims string) {
+				k.apply(`{apiVersion: v1, kind: ResourceQuota, metadata: {name: q, namespace: ` + ns + `}, spec: {hard: {persistentvolumeclaims: "` + claims + `"}}}`)
+				k.Kubectl("-n", ns, "wait", "quota/q", "--for=jsonpath={.status.hard.persistentvolumeclaims}="+claims)
+			}
+			k.Kubectl("create", "namespace", ns)
+			quota("0")
+			k.refuses("would be refused, so nothing was changed", "volume", "undelete", ns+"/data")
+			quota("1")
+			k.apply(diaryApp(ns, "local"))
+			k.awaitDiary(ns, 1)
+			k.Skiff("volume", "undelete", ns+"/data", "--replace")
+			k.awaitDiary(ns, 2)
 		},
 		"terminating": func(k keeper, ns string) {
 			name := k.awaitVolumes("Bound", "-n", ns)[0].Name

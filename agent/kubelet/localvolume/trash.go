@@ -65,9 +65,12 @@ func (m *Manager) checkDeletable(p place, onlyEmpty bool) error {
 }
 
 // Undelete takes a volume out of the trash, if it is there, and returns its objects.
-func (m *Manager) Undelete(_ context.Context, t volumeapi.Target) (r volumeapi.Restored, err error) {
-	err = m.change(t.Path, func(p place) error {
+func (m *Manager) Undelete(_ context.Context, u volumeapi.Undeletion) (r volumeapi.Restored, err error) {
+	err = m.change(u.Path, func(p place) error {
 		r.Path, r.Record = p.live(), p.record().Record
+		if u.DryRun {
+			return nil
+		}
 		return m.takeOutOfTrash(p)
 	})
 	return r, err

@@ -41,6 +41,9 @@ func TestUndelete(t *testing.T) {
 	if exists(path) || v.Claim != "long-name" || v.Bytes < 1<<20 || v.Path != filepath.Join(n.other, trashDir, name) || v.Expires.Sub(v.Deleted).Round(time.Hour) != 7*day {
 		t.Errorf("in the trash: %+v", v)
 	}
+	if r, err := n.api.Describe(t.Context(), "box", v.Path); err != nil || r.Path != path || exists(path) {
+		t.Fatalf("dry run: %+v, %v", r, err)
+	}
 	for range 2 {
 		r, err := n.api.Undelete(t.Context(), "box", v.Path)
 		if err != nil || r.Path != path || r.Claim.Labels["a"] != "b" || !exists(path+"/photo") {
