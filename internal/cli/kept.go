@@ -49,7 +49,11 @@ func (k kept) list() (lines []string) {
 		if !v.Deleted.IsZero() {
 			kind = "deleted volume"
 		}
-		lines = append(lines, fmt.Sprintf("%s %s/%s: %s", kind, v.Namespace, v.Claim, v.Path))
+		line := fmt.Sprintf("%s %s/%s: %s", kind, v.Namespace, v.Claim, v.Path)
+		if v.UsedBy != "" {
+			line += " (not deleted here, because node " + v.UsedBy + " has used it last)"
+		}
+		lines = append(lines, line)
 	}
 	if k.volumesErr != nil {
 		lines = append(lines, fmt.Sprintf("volumes that cannot be listed: %v", k.volumesErr))

@@ -149,6 +149,21 @@ func (c *volumeClient) in(states ...volumeadmin.State) []volumeadmin.Volume {
 	return slices.DeleteFunc(slices.Clone(c.volumes), func(v volumeadmin.Volume) bool { return !slices.Contains(states, v.State) })
 }
 
+// emptyTrash says that the flags select nothing in the trash.
+func (c *volumeClient) emptyTrash() string {
+	if len(c.volumes) < len(c.all) {
+		return "The trash has no such volumes."
+	}
+	return "The trash is empty."
+}
+
+func ago(then, now time.Time) string {
+	if then.IsZero() {
+		return "unknown"
+	}
+	return duration.HumanDuration(max(now.Sub(then), 0)) + " ago"
+}
+
 func listVolumes(c *cli.Context) error {
 	if err := noArguments(c); err != nil {
 		return err
@@ -173,7 +188,7 @@ func listVolumes(c *cli.Context) error {
 	case len(list) > 0:
 		err = writeVolumes(c.App.Writer, list, time.Now())
 	case c.Bool("deleted"):
-		fmt.Fprintln(c.App.ErrWriter, "The trash is empty.")
+		fmt.Fprintln(c.App.ErrWriter, client.emptyTrash())
 	default:
 		fmt.Fprintln(c.App.ErrWriter, "There are no local volumes.")
 	}
@@ -190,18 +205,12 @@ func writeVolumes(w io.Writer, list []volumeadmin.Volume, now time.Time) error {
 	if trash {
 		fmt.Fprintln(table, "CLAIM\tVOLUME\tNODE\tSIZE\tCREATED\tDELETED\tERASED IN")
 	} else {
-		fmt.Fprintln(table, "CLAIM\tVOLUME\tNODE\tSTATE\tPATH")
-	}
-	ago := func(t time.Time) string {
-		if t.IsZero() {
-			return "unknown"
-		}
-		return duration.HumanDuration(max(now.Sub(t), 0)) + " ago"
+		fmt.Fprintln(table, "CLAIM\tVOLUME\tNODE\tSTATE\tCREATED\tPATH")
 	}
 	for _, v := range list {
-		row := []string{v.ClaimKey(), v.Name, v.Node, string(v.State), v.Path}
+		row := []string{v.ClaimKey(), v.Name, v.Node, string(v.State), ago(v.Created, now), v.Path}
 		if trash {
-			row = append(row[:3], "unknown", ago(v.Created), ago(v.Deleted), duration.HumanDuration(max(v.Expires.Sub(now), 0)))
+			row = append(row[:3], "unknown", ago(v.Created, now), ago(v.Deleted, now), duration.HumanDuration(max(v.Expires.Sub(now), 0)))
 			if v.Bytes > 0 {
 				row[3] = printable.Bytes(v.Bytes)
 			}

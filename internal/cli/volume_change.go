@@ -93,7 +93,7 @@ func undeleteVolumes(c *cli.Context) error {
 	for _, v := range chosen {
 		rival := func(o volumeadmin.Volume) bool { return o.ClaimKey() == v.ClaimKey() && o.Path != v.Path }
 		if slices.ContainsFunc(chosen, rival) {
-			errs = append(errs, fmt.Errorf("volume undelete: claim %s has had several volumes; choose one: skiff volume undelete %s", v.ClaimKey(), v.Name))
+			errs = append(errs, fmt.Errorf("volume undelete: claim %s has had several volumes; for the one that was created %s: skiff volume undelete %s", v.ClaimKey(), ago(v.Created, time.Now()), v.Name))
 			continue
 		}
 		if why := client.doubt(v); why != "" {
@@ -119,6 +119,8 @@ func (c *volumeClient) doubt(v volumeadmin.Volume) string {
 		case !c.Bool("replace") || present.ClaimKey() != claim || present.Name == v.Name || !slices.Contains(claimed, present.State):
 		case present.Chosen: // the same command must not swap the volumes back
 			return fmt.Sprintf("claim %s has the volume that was chosen for it", claim)
+		case v.Created.After(present.Created) && !present.Created.IsZero():
+			return fmt.Sprintf("the present volume of claim %s is the older one, so this one may be the empty one", claim)
 		case present.Node != v.Node:
 			return fmt.Sprintf("claim %s is on node %s, and its pods and their Secrets would move to node %s", claim, present.Node, v.Node)
 		}
@@ -175,7 +177,7 @@ func purgeVolumes(c *cli.Context) error {
 		return err
 	}
 	if len(chosen) == 0 {
-		fmt.Fprintln(c.App.Writer, "The trash is empty.")
+		fmt.Fprintln(c.App.Writer, client.emptyTrash())
 		return nil
 	}
 	if !c.Bool("yes") {

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -16,6 +17,8 @@ func TestDoubt(t *testing.T) {
 	volume := func(name, node string, state volumeadmin.State, chosen bool) volumeadmin.Volume {
 		return volumeadmin.Volume{Volume: volumeapi.Volume{Name: name, Namespace: "shop", Claim: "db"}, Node: node, State: state, Chosen: chosen}
 	}
+	wanted, older := volume("old", "box", volumeadmin.Deleted, false), volume("new", "box", "Bound", false)
+	wanted.Created, older.Created = time.Unix(2, 0), time.Unix(1, 0)
 	for _, test := range []struct {
 		args    string
 		present volumeadmin.Volume
@@ -27,6 +30,7 @@ func TestDoubt(t *testing.T) {
 		{args: "-replace shop/db", present: volume("new", "far", "Bound", false), want: "would move to node box"},
 		{args: "-replace", present: volume("new", "far", volumeadmin.Unknown, false), want: "would move to node box"},
 		{args: "-replace shop/db", present: volume("older", "far", volumeadmin.Deleted, false)},
+		{args: "-replace", present: older, want: "is the older one"},
 		{args: "-replace old", present: volume("new", "far", "Bound", true), unasked: []string{"away"}},
 		{args: "shop/db", unasked: []string{"away"}, want: "node away may have another one"},
 		{args: "-node box shop/db", unasked: []string{"away"}},
@@ -36,7 +40,7 @@ func TestDoubt(t *testing.T) {
 		flags.String("node", "", "")
 		_ = flags.Parse(strings.Fields(test.args))
 		c := volumeClient{Context: cli.NewContext(&cli.App{}, flags, nil), all: []volumeadmin.Volume{test.present}, unasked: test.unasked}
-		if got := c.doubt(volume("old", "box", volumeadmin.Deleted, false)); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+		if got := c.doubt(wanted); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
 			t.Errorf("%s, with %+v: %q, want %q", test.args, test.present, got, test.want)
 		}
 	}

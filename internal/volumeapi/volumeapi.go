@@ -123,6 +123,8 @@ type Volume struct {
 	Claim     string `json:"claim"`
 	// Path is the directory with the files.
 	Path string `json:"path"`
+	// UsedBy is the node that has used it last, if that is another one, and it is outside of the data directory.
+	UsedBy string `json:"-"`
 	// Created is when the directory was made, zero if the file system does not know.
 	Created time.Time `json:"created,omitzero"`
 	// Deleted is when the volume was moved to the trash, zero if it is not there.

@@ -2,6 +2,7 @@ package volumeadmin
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -49,6 +50,19 @@ func (o objects) unfinished(volumes []Volume) (list []volumeapi.Problem) {
 	return list
 }
 
+// stranded returns the problem of a volume whose node has left the cluster, if another node has its directory.
+func stranded(v Volume, answers []answer) []volumeapi.Problem {
+	for _, a := range answers {
+		if slices.ContainsFunc(a.Volumes, func(s volumeapi.Volume) bool { return s.Name == v.Name && s.Deleted.IsZero() }) {
+			return []volumeapi.Problem{{
+				What: fmt.Sprintf("claim %s needs node %s, which has left the cluster, but node %s has its directory", v.ClaimKey(), v.Node, a.node.Name),
+				Do:   fmt.Sprintf("delete the claim and PersistentVolume %[1]s, which leaves that directory alone, and run: skiff volume undelete %[1]s", v.Name),
+			}}
+		}
+	}
+	return nil
+}
+
 // unmatched returns the problems of volumes that only the cluster has, or only a node.
 func (r *Report) unmatched() (list []volumeapi.Problem) {
 	var orphans []Volume
@@ -58,8 +72,8 @@ func (r *Report) unmatched() (list []volumeapi.Problem) {
 			orphans = append(orphans, v)
 		case Missing:
 			list = append(list, volumeapi.Problem{
-				What: fmt.Sprintf("the data of claim %s is not on node %s: %s does not exist", v.ClaimKey(), v.Node, v.Path),
-				Do:   "mount its disk, or copy the directory into the node's directory for volumes",
+				What: fmt.Sprintf("node %s does not find the data of claim %s, which was created in %s", v.Node, v.ClaimKey(), v.Path),
+				Do:   "mount its disk, or copy the directory into the node's directory for volumes; if you have moved the data directory, keep the old one until then",
 			})
 		}
 	}

@@ -173,6 +173,8 @@ func compare(answers []answer, o objects) *Report {
 			if v.Node = a.node.Name; a.err == nil && !a.Incomplete {
 				v.State = Missing
 			}
+		} else {
+			r.Problems = append(r.Problems, stranded(v.claimedAs(pv), answers)...)
 		}
 		if !listed[v.Node+"/"+name] {
 			r.Volumes = append(r.Volumes, v.claimedAs(pv))

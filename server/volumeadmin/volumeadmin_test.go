@@ -68,7 +68,7 @@ func TestCompare(t *testing.T) {
 		"another node has its name": {node: has(trashed), before: newVolume("pv", other, corev1.VolumeBound), after: newVolume("pv", other, corev1.VolumeBound), want: "[Unknown Deleted]"},
 		"undelete interrupted":      {node: has(live), before: reserved, after: reserved, want: "[Available]", problems: 1},
 		"node silent":               {node: answer{err: errors.New("timeout")}, before: bound, after: bound, want: "[Unknown]"},
-		"another node's, or copied": {node: has(live), before: newVolume("pv", other, corev1.VolumeBound), after: newVolume("pv", other, corev1.VolumeBound), want: "[Unknown]"},
+		"its node was renamed":      {node: has(live), before: newVolume("pv", other, corev1.VolumeBound), after: newVolume("pv", other, corev1.VolumeBound), want: "[Unknown]", problems: 1},
 	} {
 		o := objects{before: map[string]*corev1.PersistentVolume{}, after: map[string]*corev1.PersistentVolume{}, awaited: map[string]bool{"pv": test.awaited}}
 		if o.before["pv"] = test.before; test.after != nil {

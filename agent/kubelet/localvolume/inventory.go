@@ -42,7 +42,9 @@ func (d *disks) read(dir directory) (live []volumeapi.Volume, trash []entry, err
 		// The volumes of k3s are none of Skiff's business until a pod has used them.
 		if ownName.MatchString(p.name) || exists(p.recordFile()) {
 			v := p.describe()
-			v.Path = p.live()
+			if v.Path = p.live(); dir != d.main() && p.record().Node != d.Node {
+				v.UsedBy = p.record().Node
+			}
 			live = append(live, v)
 		}
 	}

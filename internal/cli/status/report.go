@@ -133,7 +133,11 @@ func (r *Report) Write(w io.Writer, now time.Time) error {
 		return err
 	}
 	if len(r.Problems) == 0 {
-		_, err := fmt.Fprintln(w, "\nNothing is wrong.")
+		verdict := "Nothing is wrong."
+		if r.ExitCode() != ExitOK {
+			verdict = "It is not ready, so the cluster was not checked."
+		}
+		_, err := fmt.Fprintln(w, "\n"+verdict)
 		return err
 	}
 	if !r.unknown {
