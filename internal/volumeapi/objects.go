@@ -126,6 +126,11 @@ func NewVolume(name string, claim *corev1.PersistentVolumeClaim, node *corev1.No
 	}
 }
 
+// MakeHostPath gives a new volume the type hostPath, to which fsGroup does not apply.
+func MakeHostPath(v *corev1.PersistentVolume) {
+	v.Spec.PersistentVolumeSource = corev1.PersistentVolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: PathOf(v), Type: ptr.To(corev1.HostPathDirectory)}}
+}
+
 // ClaimRef returns a reference to a claim.
 func ClaimRef(c *corev1.PersistentVolumeClaim) *corev1.ObjectReference {
 	return &corev1.ObjectReference{

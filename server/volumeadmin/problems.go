@@ -50,6 +50,33 @@ func (o objects) unfinished(volumes []Volume) (list []volumeapi.Problem) {
 	return list
 }
 
+// withoutCopies removes the further directories of volumes that a node has on several disks, and returns a problem for each.
+// Pods get the one that the PersistentVolume names, or else the first, and the others go out of date.
+func (o objects) withoutCopies(a *answer) (list []volumeapi.Problem) {
+	var used []volumeapi.Volume
+	index := map[string]int{}
+	for _, v := range a.Volumes {
+		pv := o.after[v.Name]
+		i, seen := index[v.Name]
+		switch {
+		case pv == nil || !v.Deleted.IsZero():
+			used = append(used, v)
+		case !seen:
+			index[v.Name], used = len(used), append(used, v)
+		default:
+			if v.Path == volumeapi.PathOf(pv) {
+				used[i], v = v, used[i]
+			}
+			list = append(list, volumeapi.Problem{
+				What: fmt.Sprintf("pods use %s, not its copy %s", used[i].Path, v.Path),
+				Do:   "to move the volume, stop its pods, bring the copy up to date, and put old- before the original's name; otherwise do that with the copy's name",
+			})
+		}
+	}
+	a.Volumes = used
+	return list
+}
+
 // stranded returns the problem of a volume whose node has left the cluster, if another node has its directory.
 func stranded(v Volume, answers []answer) []volumeapi.Problem {
 	for _, a := range answers {
@@ -73,7 +100,7 @@ func (r *Report) unmatched() (list []volumeapi.Problem) {
 		case Missing:
 			list = append(list, volumeapi.Problem{
 				What: fmt.Sprintf("node %s does not find the data of claim %s, which was created in %s", v.Node, v.ClaimKey(), v.Path),
-				Do:   "mount its disk, or copy the directory into the node's directory for volumes; if you have moved the data directory, keep the old one until then",
+				Do:   "mount its disk, add its parent directory to the node's volume-dir, or move it into one; if you have moved the data directory, keep the old one until then",
 			})
 		}
 	}

@@ -153,6 +153,7 @@ func compare(answers []answer, o objects) *Report {
 			r.Unasked[a.node.Name] = a.err.Error()
 			continue
 		}
+		a.Problems = append(a.Problems, o.withoutCopies(a)...)
 		for _, stored := range a.Volumes {
 			if v, ok := o.classify(a.node, stored); ok {
 				v.NoTrash = a.NoTrash

@@ -246,7 +246,9 @@ func (s *Server) reserve(ctx context.Context, v *found, claim *corev1.Persistent
 	pv := volumeapi.NewVolume(v.Name, claim, v.node, restored.Path)
 	pv.Annotations[volumeapi.AnnotationChosen] = "true"
 	if last := restored.Volume; last != nil {
-		pv.Labels = last.Labels
+		if pv.Labels = last.Labels; last.Spec.HostPath != nil {
+			volumeapi.MakeHostPath(pv)
+		}
 		if last.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain {
 			pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
 		}

@@ -86,6 +86,16 @@ func TestCompare(t *testing.T) {
 	}
 }
 
+func TestCopies(t *testing.T) {
+	copied := live
+	copied.Path = "/ssd/pv"
+	o := objects{after: map[string]*corev1.PersistentVolume{"pv": newVolume("pv", box, corev1.VolumeBound)}}
+	r := compare([]answer{{node: box, Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{copied, live}}}}, o)
+	if len(r.Volumes) != 1 || r.Volumes[0].Path != live.Path || len(r.Problems) != 1 || r.Problems[0].What != "node box: pods use /volumes/pv, not its copy /ssd/pv" {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestDisplaced(t *testing.T) {
 	fresh, chosen := newVolume("new", box, corev1.VolumeBound), newVolume("chosen", box, corev1.VolumeBound)
 	chosen.Annotations[volumeapi.AnnotationChosen] = "true"

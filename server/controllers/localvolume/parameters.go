@@ -1,12 +1,14 @@
 package localvolume
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
 
 	storagev1 "k8s.io/api/storage/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/volumeapi"
 )
@@ -42,4 +44,20 @@ func parametersOf(class *storagev1.StorageClass) (p parameters, err error) {
 		}
 	}
 	return p, nil
+}
+
+// ignored names a setting for k3s' provisioner that has no effect on a class's volumes, "" if there is none.
+func (r *reconciler) ignored(ctx context.Context, class *storagev1.StorageClass, p parameters) string {
+	if p.ignored != "" {
+		return fmt.Sprintf("The parameter %s of StorageClass %q", p.ignored, class.Name)
+	}
+	if p.path != "" || class.Provisioner != volumeapi.K3sProvisioner {
+		return ""
+	}
+	for _, namespace := range []string{metav1.NamespaceSystem, "local-path-storage"} {
+		if _, err := r.client.CoreV1().ConfigMaps(namespace).Get(ctx, "local-path-config", metav1.GetOptions{}); err == nil {
+			return "The ConfigMap " + namespace + "/local-path-config"
+		}
+	}
+	return ""
 }

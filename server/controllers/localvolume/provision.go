@@ -1,9 +1,11 @@
 package localvolume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -110,10 +112,14 @@ func (r *reconciler) createDirectory(ctx context.Context, claim *corev1.Persiste
 	if resp.Copying {
 		return nil, errCopying
 	}
-	if params.ignored != "" {
-		r.events.Eventf(volumeapi.ClaimRef(claim), corev1.EventTypeWarning, "ParameterIgnored", "The parameter %s of StorageClass %q has no effect: the volume is in %s", params.ignored, class.Name, resp.Path)
+	if ignored := r.ignored(ctx, class, params); ignored != "" {
+		r.events.Eventf(volumeapi.ClaimRef(claim), corev1.EventTypeWarning, "ParameterIgnored", "%s has no effect: the volume is in %s", ignored, resp.Path)
 	}
 	pv := volumeapi.NewVolume(name, claim, node, resp.Path)
+	// Users of local-path-provisioner ask for this with these annotations.
+	if strings.EqualFold(cmp.Or(claim.Annotations["volumeType"], class.Annotations["defaultVolumeType"]), "hostPath") {
+		volumeapi.MakeHostPath(pv)
+	}
 	pv.Spec.PersistentVolumeReclaimPolicy = ptr.Deref(class.ReclaimPolicy, corev1.PersistentVolumeReclaimDelete)
 	if params.skipTrash {
 		pv.Annotations[volumeapi.AnnotationTrash] = "false"
