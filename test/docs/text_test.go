@@ -73,6 +73,9 @@ func (c *cluster) hasFlag(name string, command ...string) (bool, error) {
 		return err == nil, err
 	}
 	for _, below := range h.commands {
+		if below == "kubectl" {
+			continue // another program, which only `make build` embeds
+		}
 		if has, err := c.hasFlag(name, append(slices.Clone(command), below)...); err != nil || has {
 			return has, err
 		}
