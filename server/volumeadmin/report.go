@@ -184,7 +184,7 @@ func compare(answers []answer, o objects) *Report {
 	slices.SortFunc(r.Volumes, func(a, b Volume) int {
 		return cmp.Or(cmp.Compare(a.ClaimKey(), b.ClaimKey()), a.Deleted.Compare(b.Deleted), cmp.Compare(a.Name, b.Name))
 	})
-	r.Problems = slices.Concat(r.Problems, r.unmatched(), o.unfinished(r.Volumes), o.displaced(r.Volumes))
+	r.Problems = append(r.Problems, slices.Concat(r.unmatched(), o.unfinished(r.Volumes), o.displaced(r.Volumes))...) // in JSON, never null
 	return r
 }
 

@@ -80,7 +80,7 @@ func TestCompare(t *testing.T) {
 		for _, v := range r.Volumes {
 			states = append(states, v.State)
 		}
-		if fmt.Sprint(states) != test.want || len(r.Problems) != test.problems {
+		if fmt.Sprint(states) != test.want || len(r.Problems) != test.problems || r.Problems == nil {
 			t.Errorf("%s: %+v, want %s and %d problems", what, r, test.want, test.problems)
 		}
 	}

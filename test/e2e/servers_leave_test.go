@@ -87,7 +87,7 @@ func TestUninstallServer(t *testing.T) {
 	one.Kill()
 	one.Start("--recover")
 	one.Kubectl("create", "configmap", "x")
-	if out := one.Skiff("uninstall", "--yes"); !strings.HasPrefix(out, "removed "+one.DataDir+" (a server, with its cluster) and everything") {
+	if out := one.Skiff("uninstall", "--yes"); !strings.HasPrefix(out, "removed skiff from "+one.DataDir+" (a server, with its cluster), and everything") {
 		t.Errorf("output of uninstall of the last server: %q", out)
 	}
 	if err := one.Wait(); err != nil {
