@@ -386,6 +386,7 @@ func TestSecondRecovery(t *testing.T) {
 		cfg := c.config("q")
 		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		_, err := c.start(cfg).Txn(c.t.Context(), store.Op{Key: "pods/x", Value: []byte("1"), Expect: store.AnyRevision})
+		synctest.Wait() // writes stop before that is logged
 		for _, text := range []string{log.String(), err.Error()} {
 			if !strings.Contains(text, rejoin) || strings.Contains(text, "--recover`") {
 				c.t.Errorf("q says: %s", text)
