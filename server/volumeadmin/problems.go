@@ -69,7 +69,7 @@ func (o objects) withoutCopies(a *answer) (list []volumeapi.Problem) {
 			}
 			list = append(list, volumeapi.Problem{
 				What: fmt.Sprintf("pods use %s, not its copy %s", used[i].Path, v.Path),
-				Do:   "to move the volume, stop its pods, bring the copy up to date, and put old- before the original's name; otherwise do that with the copy's name",
+				Do:   "to move the volume, stop its pods, bring the copy up to date, and put old_ before the original's name; otherwise do that with the copy's name",
 			})
 		}
 	}

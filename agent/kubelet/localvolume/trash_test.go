@@ -75,6 +75,18 @@ func TestHostileVolume(t *testing.T) {
 	}
 }
 
+// TestSetAside follows the advice for moving a volume to another disk.
+func TestSetAside(t *testing.T) {
+	n := newNode(t, Options{})
+	path, moved := n.create(volumeapi.Request{Name: name}, 1), filepath.Join(n.other, name)
+	must(t, os.CopyFS(moved, os.DirFS(path)))
+	must(t, os.Rename(path, filepath.Join(n.dir, "old_"+name)))
+	got, err := n.locate(path)
+	if list := n.inventory().Volumes; got != moved || len(list) != 1 || list[0].Path != moved {
+		t.Errorf("pods get %s, %v; the node lists %+v", got, err, list)
+	}
+}
+
 // TestRestoredCluster checks that a cluster which has a deleted volume again gets its files, never an empty directory.
 func TestRestoredCluster(t *testing.T) {
 	n := newNode(t, Options{})
