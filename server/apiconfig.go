@@ -3,8 +3,7 @@ package server
 import (
 	"fmt"
 
-	"golang.org/x/sys/unix"
-
+	"skiff/internal/memory"
 	"skiff/internal/tlsconfig"
 	"skiff/server/registry/builtin"
 )
@@ -37,20 +36,5 @@ func (a *APIConfig) validate() (errs []error) {
 }
 
 // clientMemory returns how much memory request bodies and lists may take: an eighth of the
-// machine's memory, between 32 MiB and 1 GiB.
-func clientMemory() int64 {
-	total := boxMemory()
-	if total == 0 {
-		return 0 // the API server's default
-	}
-	return min(1<<30, max(32<<20, total/8))
-}
-
-// boxMemory returns the memory of this box in bytes, 0 if it is not known.
-func boxMemory() int64 {
-	var info unix.Sysinfo_t
-	if unix.Sysinfo(&info) != nil {
-		return 0
-	}
-	return int64(uint64(info.Totalram) * uint64(info.Unit))
-}
+// box's memory, between 32 MiB and 1 GiB.
+func clientMemory() int64 { return min(1<<30, max(32<<20, memory.Total()/8)) }

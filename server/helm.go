@@ -34,7 +34,7 @@ func (l leader) helm() helm.Helm {
 		return nil
 	}
 	return &helm.Process{
-		API: l.api, BoxMemory: boxMemory(),
+		API: l.api, BoxMemory: memory.Total(),
 		Kubectl: func() (string, error) {
 			memory.ReleaseAfterWork()
 			dir, err := payload.Stage(filepath.Join(l.cfg.DataDir, "bin"), payload.Kubectl)

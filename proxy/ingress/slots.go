@@ -4,19 +4,14 @@ import (
 	"net/netip"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
 	"skiff/internal/connlimit"
+	"skiff/internal/memory"
 )
 
 // capacity returns the number of connections, and that of requests, that the box has memory for. Each takes up to about 64 KiB.
 func capacity() int {
 	const least, most, memoryEach = 512, 32768, 256 << 10
-	var info unix.Sysinfo_t
-	if unix.Sysinfo(&info) != nil {
-		return least
-	}
-	return int(min(most, max(least, uint64(info.Totalram)*uint64(info.Unit)/memoryEach)))
+	return int(min(most, max(least, memory.Total()/memoryEach)))
 }
 
 // slots limits the unfinished requests. A namespace can have as many as are free, and a client a quarter of that. So neither a
