@@ -48,6 +48,9 @@ type Config struct {
 	// is then the gateway for all families. The default is that of the Network, which only has one if
 	// it is behind another.
 	Gateway netip.Addr
+	// Memory is the limit for the server or agent and the processes that it starts, in bytes; 0 means none.
+	// Containers do not count, but the files on a disk of DiskSize that these processes write do.
+	Memory int64
 	// NodeName is the name of the host's node, "box" by default.
 	NodeName string
 	// ResolvConf is the host's resolver configuration, by default the machine's. It requires a
@@ -109,6 +112,11 @@ func New(t testing.TB, cfg Config) *Host {
 	}
 	if cfg.DiskSize > 0 {
 		if err := p.mountDataDir(cfg.DiskSize); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if cfg.Memory > 0 {
+		if err := p.limitMemory(cfg.Memory); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -164,7 +164,7 @@ func (p *place) remove() error {
 	if err := unix.Unmount(p.dataDir(), 0); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 		return errors.Join(ended, fmt.Errorf("unmount %s: %w", p.dataDir(), err))
 	}
-	return errors.Join(ended, p.deleteNamespace(), os.RemoveAll(p.dir))
+	return errors.Join(ended, p.removeMemoryCgroup(), p.deleteNamespace(), os.RemoveAll(p.dir))
 }
 
 var sweep sync.Once

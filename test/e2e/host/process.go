@@ -46,6 +46,7 @@ func (h *Host) launch(command string, args []string) {
 	if h.Hostname != "" {
 		line = append([]string{"unshare", "--uts", "sh", "-c", `busybox hostname "$0" && exec "$@"`, h.Hostname}, line...)
 	}
+	line = h.place.confined(line)
 	cmd := h.Command(context.Background(), line[0], line[1:]...)
 	cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+notify.address)
 	cmd.Stdout, cmd.Stderr = log, log
