@@ -332,7 +332,7 @@ func (cp *controlPlane) nodeConnector(identity *pki.Certificate) *nodeconn.Conne
 func (cp *controlPlane) admissionChain(rights authorizer.UnconditionalAuthorizer, nodes *nodeconn.Connector) admission.Chain {
 	cp.webhooks, cp.policies = webhook.NewMetrics(), policy.NewMetrics()
 	chain := plugins.New(plugins.Deps{
-		Informers: cp.informers, Client: cp.admin, Authorizer: rights, Tolerations: cp.cfg.NodeLoss.tolerations(),
+		Informers: cp.informers, Client: cp.admin, Dynamic: cp.custom, Authorizer: rights, Tolerations: cp.cfg.NodeLoss.tolerations(),
 		ExternalIPs: cp.cfg.ExternalIPCIDRs, Options: cp.cfg.Admission.options, Starter: cp.bootstrapUser, WebhookMetrics: cp.webhooks,
 		Params: cp.policyParams, PolicyMetrics: cp.policies, ServiceLB: !cp.cfg.loadBalancer().Disabled,
 		NetworkPolicies:      !cp.cfg.Disabled("network-policy"),

@@ -29,6 +29,8 @@ type Release struct {
 	Timeout                                        time.Duration
 	// DeleteHooks is that of the last Revision. No other hooks run when the release is uninstalled.
 	DeleteHooks string
+	// HasWorked is set if a revision was deployed, whatever Helm's records say. TrustTenants is TrustAnnotation.
+	HasWorked, TrustTenants bool
 }
 
 // Source says where the archive of a chart is, and how to get it.
@@ -60,12 +62,12 @@ var ErrMissing = errors.New("does not exist")
 // NewTarget returns a Release that is only complete enough to be uninstalled.
 func NewTarget(c *Chart) *Release {
 	r := &Release{Name: c.Name, Namespace: c.ReleaseNamespace(), Driver: cmp.Or(c.Spec.Driver, "secret"), Timeout: DefaultTimeout}
-	r.TakeOwnership = c.Spec.TakeOwnership
+	r.TakeOwnership, r.TrustTenants = c.Spec.TakeOwnership, TrustsTenants(c)
 	if timeout, err := time.ParseDuration(c.Spec.Timeout); err == nil && timeout > 0 {
 		r.Timeout = min(timeout, 24*time.Hour)
 	}
 	if known := c.Status.Release; known != nil {
-		r.DeleteHooks = known.DeleteHooks
+		r.DeleteHooks, r.HasWorked = known.DeleteHooks, known.Namespace == r.Namespace
 	}
 	return r
 }

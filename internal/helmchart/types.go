@@ -35,6 +35,14 @@ const (
 	HashLabel = "helmcharts.helm.cattle.io/configHash"
 )
 
+// TrustAnnotation, if it is "true", lets those who can write a chart's Secrets, or what it looks up, decide what is installed.
+const TrustAnnotation = "skiff.io/trust-tenants"
+
+// TrustsTenants reports whether a chart has TrustAnnotation.
+func TrustsTenants(chart metav1.Object) bool {
+	return chart.GetAnnotations()[TrustAnnotation] == "true"
+}
+
 // Chart is a HelmChart.
 type Chart struct {
 	metav1.ObjectMeta `json:"metadata"`
@@ -83,6 +91,19 @@ type Spec struct {
 	RepoCAConfigMap       Reference `json:"repoCAConfigMap,omitzero"`
 	InsecureSkipTLSVerify bool      `json:"insecureSkipTLSVerify,omitempty"`
 	PlainHTTP             bool      `json:"plainHTTP,omitempty"`
+}
+
+// SecretNames returns the names of the Secrets with values.
+func (s *Settings) SecretNames() (names []string) {
+	for _, secret := range s.ValuesSecrets {
+		names = append(names, secret.Name)
+	}
+	return names
+}
+
+// SecretNames returns the names of the Secrets with values and credentials. Some may be empty.
+func (s *Spec) SecretNames() []string {
+	return append(s.Settings.SecretNames(), s.AuthSecret.Name, s.DockerRegistrySecret.Name)
 }
 
 // Reference names an object in the namespace of the chart.

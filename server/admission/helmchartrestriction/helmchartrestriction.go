@@ -1,7 +1,8 @@
 // Package helmchartrestriction is the plugin HelmChartRestriction, which upstream does not have.
 //
 // Charts are installed with the rights of the cluster's administrator. Every cluster has the resources for
-// them, so a role for all resources of one namespace must not be enough to write their objects.
+// them, so a role for all resources of one namespace must not be enough to write or delete their objects, nor the
+// Secrets and ConfigMaps that decide what Helm does for them.
 package helmchartrestriction
 
 import (
@@ -11,7 +12,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
+	"k8s.io/client-go/dynamic"
 
 	"skiff/internal/helmchart"
 	"skiff/server/admission"
@@ -20,6 +23,8 @@ import (
 // Plugin also warns about settings without an effect.
 type Plugin struct {
 	Authorizer authorizer.UnconditionalAuthorizer
+	// Client reads charts. Without it, their Secrets and ConfigMaps are not protected.
+	Client dynamic.Interface
 	// HasOwnDefinition reports whether HelmCharts are for Skiff, and not for whoever has installed their definition. nil means yes.
 	HasOwnDefinition func(context.Context) bool
 	// Disabled is set if the controller does not run. Objects are restricted even so, because it may run later.
@@ -31,17 +36,24 @@ func (Plugin) Name() string { return "HelmChartRestriction" }
 
 // Validate implements admission.Validator.
 func (p Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
-	object, ok := a.Object.(*unstructured.Unstructured)
 	resource := a.Resource.GroupResource()
 	isChart := resource == helmchart.Charts.GroupResource()
-	if !ok || !isChart && resource != helmchart.Configs.GroupResource() || p.HasOwnDefinition != nil && !p.HasOwnDefinition(ctx) {
+	switch {
+	case p.Client != nil && (a.Is("", "secrets", "") || a.Is("", "configmaps", "")):
+		return p.validateInput(ctx, a)
+	case !isChart && resource != helmchart.Configs.GroupResource() || !p.isOwn(ctx):
 		return nil
 	}
-	decision, _, _ := p.Authorizer.Authorize(ctx, authorizer.AttributesRecord{
-		User: a.User, Verb: "create", APIGroup: helmchart.Group, APIVersion: "v1", Resource: resource.Resource, Namespace: metav1.NamespaceSystem, ResourceRequest: true,
-	})
-	if decision != authorizer.DecisionAllow && a.Namespace != metav1.NamespaceSystem {
-		return a.Forbidden(fmt.Errorf("charts are installed with the rights of the cluster's administrator, so this also needs permission to create %s in kube-system", resource.Resource))
+	verb := "create"
+	if a.Operation == admission.Delete {
+		verb = "delete" // which the controllers for namespaces and for garbage may
+	}
+	if a.Namespace != metav1.NamespaceSystem && !p.may(ctx, a, verb, a.Resource) {
+		return a.Forbidden(fmt.Errorf("charts are installed with the rights of the cluster's administrator, so this also needs permission to %s %s in kube-system", verb, resource.Resource))
+	}
+	object, ok := a.Object.(*unstructured.Unstructured)
+	if !ok {
+		return nil
 	}
 	old, isUpdate := a.OldObject.(*unstructured.Unstructured)
 	if isUpdate && field(old, "driver") != nil && field(old, "driver") != field(object, "driver") {
@@ -58,6 +70,20 @@ func (p Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
 		}
 	}
 	return nil
+}
+
+func (p Plugin) isOwn(ctx context.Context) bool {
+	return p.HasOwnDefinition == nil || p.HasOwnDefinition(ctx)
+}
+
+var verbs = map[admission.Operation]string{admission.Create: "create", admission.Update: "update", admission.Delete: "delete"}
+
+// may reports whether the author of a write has a permission in kube-system.
+func (p Plugin) may(ctx context.Context, a *admission.Attributes, verb string, r schema.GroupVersionResource) bool {
+	decision, _, _ := p.Authorizer.Authorize(ctx, authorizer.AttributesRecord{
+		User: a.User, Verb: verb, APIGroup: r.Group, APIVersion: r.Version, Resource: r.Resource, Namespace: metav1.NamespaceSystem, ResourceRequest: true,
+	})
+	return decision == authorizer.DecisionAllow
 }
 
 func field(o *unstructured.Unstructured, name string) any {

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/clock"
 
@@ -119,7 +120,7 @@ var table = []row{
 		})
 	}},
 	{name: "HelmChartRestriction", mode: alwaysOn, new: func(b *builder) admission.Plugin {
-		return helmchartrestriction.Plugin{Authorizer: b.Authorizer, HasOwnDefinition: b.HasOwnHelmDefinition, Disabled: b.HelmDisabled}
+		return helmchartrestriction.Plugin{Authorizer: b.Authorizer, Client: b.Dynamic, HasOwnDefinition: b.HasOwnHelmDefinition, Disabled: b.HelmDisabled}
 	}},
 	{name: "MutatingAdmissionPolicy", new: func(b *builder) admission.Plugin { return policy.NewMutating(b.policies()) }},
 	{name: "MutatingAdmissionWebhook", new: func(b *builder) admission.Plugin {
@@ -148,7 +149,9 @@ type Deps struct {
 	Informers informers.Factory
 	// Client reads objects that are not cached, or that may be newer than the caches. Its user must
 	// be a member of system:masters.
-	Client     kubernetes.Interface
+	Client kubernetes.Interface
+	// Dynamic is like Client, for custom resources. It may be nil if there are none.
+	Dynamic    dynamic.Interface
 	Authorizer authorizer.UnconditionalAuthorizer
 	// Tolerations sets how long pods stay on lost nodes. The zero value is upstream's default.
 	Tolerations defaulttolerationseconds.Plugin

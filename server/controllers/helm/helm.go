@@ -121,20 +121,15 @@ func newController(cfg Config) ([]reconcile.Controller, error) {
 			},
 		}}, errors.Join(
 			reconcile.AddIndex(charts, byRelease, func(c *helmchart.Chart) []string { return []string{releaseKey(c)} }),
-			reconcile.AddIndex(charts, bySecret, func(c *helmchart.Chart) []string {
-				return secretKeys(c.Namespace, c.Spec.Settings, c.Spec.AuthSecret.Name, c.Spec.DockerRegistrySecret.Name)
-			}),
-			reconcile.AddIndex(configs, bySecret, func(c *helmchart.Config) []string { return secretKeys(c.Namespace, c.Spec) }),
+			reconcile.AddIndex(charts, bySecret, func(c *helmchart.Chart) []string { return secretKeys(c.Namespace, c.Spec.SecretNames()) }),
+			reconcile.AddIndex(configs, bySecret, func(c *helmchart.Config) []string { return secretKeys(c.Namespace, c.Spec.SecretNames()) }),
 		)
 }
 
 func releaseKey(c *helmchart.Chart) string { return c.ReleaseNamespace() + "/" + c.Name }
 
-func secretKeys(namespace string, s helmchart.Settings, others ...string) (keys []string) {
-	for _, secret := range s.ValuesSecrets {
-		others = append(others, secret.Name)
-	}
-	for _, name := range others {
+func secretKeys(namespace string, names []string) (keys []string) {
+	for _, name := range names {
 		keys = append(keys, namespace+"/"+name)
 	}
 	return keys

@@ -33,6 +33,7 @@ type cluster struct {
 	release   *helmchart.Release
 	helm      *action.Configuration
 	records   *records
+	lookups   *lookups
 	config    *rest.Config
 	client    kubernetes.Interface
 	discovery discovery.CachedDiscoveryInterface
@@ -61,6 +62,8 @@ func connect(socket *os.File, release *helmchart.Release) (*cluster, error) {
 	if err := c.helm.Init(c, release.Namespace, release.Driver); err != nil {
 		return nil, err
 	}
+	c.lookups = &lookups{cluster: c}
+	c.helm.RESTClientGetter = c.lookups
 	c.records = &records{Driver: c.helm.Releases.Driver, c: c}
 	c.helm.KubeClient, c.helm.Releases.Driver = kubeClient{kube.New(c), c}, c.records
 	return c, nil

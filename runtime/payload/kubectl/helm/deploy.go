@@ -84,7 +84,7 @@ func (c *cluster) failurePolicy() string {
 		return c.release.FailurePolicy
 	}
 	history, err := c.helm.Releases.History(c.release.Name)
-	if err == nil && len(history) == 1 && history[0].(*release.Release).Version == 1 {
+	if err == nil && !c.release.HasWorked && len(history) == 1 && history[0].(*release.Release).Version == 1 {
 		return "reinstall" // only the first installation was tried
 	}
 	return "retry"
@@ -175,6 +175,9 @@ func (c *cluster) rehearse(ctx context.Context, archive []byte) error {
 	if isUnserved(err) && len(chart.CRDObjects()) > 0 {
 		return nil // a dry run does not create them
 	} else if err != nil {
+		return err
+	}
+	if err := c.checkLookups(rendered.(*release.Release)); err != nil {
 		return err
 	}
 	objects, err := c.helm.KubeClient.Build(strings.NewReader(rendered.(*release.Release).Manifest), false)

@@ -12,9 +12,9 @@ import (
 	"helm.sh/helm/v4/pkg/storage/driver"
 )
 
-// Helm keeps its records in the release's namespace, whose tenant can forge them, and this process acts on them
-// as the cluster's administrator. So a record is not believed about whose it is, which objects it may delete, and
-// what runs when it is uninstalled.
+// Helm keeps its records in the release's namespace, and this process acts on them as the cluster's administrator.
+// Admission keeps that namespace's tenant from writing them, but only once the HelmChart exists. So a record is not
+// believed about whose it is, which objects it may delete, and what runs when it is uninstalled.
 
 // records is Helm's storage for one release. Helm reads through Query, except to find a revision that it knows.
 type records struct {
@@ -39,6 +39,14 @@ func (r *records) Query(labels map[string]string) ([]releaser.Releaser, error) {
 		}
 	}
 	return all, err
+}
+
+// Create implements driver.Creator. Helm calls it with the rendered chart, before it writes any of its objects.
+func (r *records) Create(key string, record releaser.Releaser) error {
+	if err := r.c.checkLookups(record.(*release.Release)); err != nil {
+		return err
+	}
+	return r.Driver.Create(key, record)
 }
 
 // deleteHooksDigest identifies the hooks that run when a release is uninstalled. It is "" if there are none.
