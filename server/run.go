@@ -69,6 +69,8 @@ func run(ctx context.Context, cfg Config, observer Observer) error {
 			return err
 		}
 		defer host.Close()
+	} else {
+		node.StopLeftoverIngress(cfg.DataDir)
 	}
 	joined, err := cfg.joinServers(ctx, dir)
 	if err != nil {

@@ -70,8 +70,8 @@ func podDirsOfCopies(dataDir string) (dirs []string) {
 	return slices.Compact(dirs)
 }
 
-// StopContainers stops all containers of a data directory that no process uses, and removes their mounts and networks.
-// It deletes nothing in the directory.
+// StopContainers stops all containers of a data directory that no process uses, and its ingress proxy, and removes their
+// mounts and networks. It deletes nothing in the directory.
 func StopContainers(ctx context.Context, dataDir string) error {
 	_, err := stopContainers(ctx, dataDir, dataDir, instance.Of(dataDir))
 	return err
@@ -87,5 +87,5 @@ func stopContainers(ctx context.Context, dataDir, from string, in instance.Insta
 		c.Keep = append(c.Keep, c.Run) // it has the state of this process
 	}
 	stopped = containerd.Terminate(ctx, c)
-	return stopped, errors.Join(containerd.Purge(ctx, c), overlay.Remove(in.Overlay()), wellknown.Unmount(from))
+	return stopped, errors.Join(StopIngress(in), containerd.Purge(ctx, c), overlay.Remove(in.Overlay()), wellknown.Unmount(from))
 }

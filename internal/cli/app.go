@@ -19,6 +19,7 @@ import (
 
 	"skiff/internal/printable"
 	"skiff/internal/version"
+	"skiff/proxy/ingress"
 )
 
 // Exit codes of skiff.
@@ -46,6 +47,9 @@ func (e exitCode) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 // Main runs skiff with args, where args[0] is the program, until it finishes or ctx is canceled. It
 // returns the exit code.
 func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	if args[0] == ingress.ProcessName {
+		return ingress.Main(ctx, args, stderr)
+	}
 	app := newApp(stdout, stderr)
 	app.Metadata = map[string]any{argumentsKey: slices.Clone(args)}
 	err := app.RunContext(ctx, flagsFirst(app, args))

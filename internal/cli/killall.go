@@ -16,9 +16,9 @@ func killallCommand() *cli.Command {
 		Name:      "killall",
 		Usage:     "stop skiff and its containers, and delete nothing",
 		UsageText: "skiff killall",
-		Description: `Containers keep running when only the server or agent stops. This stops them as well, after 10 s by
-force, and unmounts their volumes, so that the data directory can be copied or its disk unmounted. The
-next start of skiff, also at boot, starts the pods again.`,
+		Description: `Containers and the ingress proxy keep running when only the server or agent stops. This stops them as
+well, after 10 s by force, and unmounts their volumes, so that the data directory can be copied or its
+disk unmounted. The next start of skiff, also at boot, starts the pods again.`,
 		Flags:  []cli.Flag{configFlag(), dataDirFlag()},
 		Action: runKillall,
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"skiff/agent/kubelet/localvolume"
+	"skiff/agent/node"
 	"skiff/internal/datadir"
 	"skiff/internal/distribution"
 	"skiff/internal/mounts"
@@ -85,8 +86,9 @@ func (r *remover) run(ctx context.Context) error {
 	if !r.deleteData && len(findKept(ctx, r.dir).volumes) > 0 {
 		containerd.Terminate(ctx, c) // their data stays
 	}
+	stopped := node.StopIngress(instance.Of(r.dir)) // Purge removes its files
 	purged := containerd.Purge(ctx, c)
-	errs := []error{purged, wellknown.Unmount(r.dir), r.removeRules()}
+	errs := []error{stopped, purged, wellknown.Unmount(r.dir), r.removeRules()}
 	if purged == nil {
 		errs = append(errs, r.removeDataDir(ctx))
 	}

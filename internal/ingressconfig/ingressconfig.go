@@ -44,7 +44,7 @@ func CertificateName(host string) string { return SecretName("certificate", host
 // SecretSelector is the field selector for the Secrets.
 const SecretSelector = "type=" + string(SecretType)
 
-// UnavailablePortsAnnotation is the annotation in which a Node lists the ports on which its proxy cannot listen, separated by commas.
+// UnavailablePortsAnnotation is the annotation in which a Node lists the ports on which its proxy does not listen, separated by commas.
 const UnavailablePortsAnnotation = "skiff.io/ingress-unavailable-ports"
 
 // NodeSlices are the names of the EndpointSlices of the service ServiceName.

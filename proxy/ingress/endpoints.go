@@ -1,21 +1,21 @@
 package ingress
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"iter"
-	"maps"
 	"math/rand/v2"
 	"net"
-	"net/netip"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
-	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/ingressconfig"
@@ -39,90 +39,126 @@ func pickBackend(backends []ingressconfig.Backend) *ingressconfig.Backend {
 
 type serviceKey struct{ namespace, name string }
 
-func serviceOf(slice *discoveryv1.EndpointSlice) serviceKey {
-	return serviceKey{slice.Namespace, slice.Labels[discoveryv1.LabelServiceName]}
-}
-
 func (k serviceKey) String() string { return k.namespace + "/" + k.name }
 
-// byService is the name of an index of EndpointSlices.
-const byService = "ingress-service"
-
-// endpointCache has the endpoints of the backends that had requests since their last change.
+// endpointCache has the endpoints of the backends.
 type endpointCache struct {
-	cfg    Config
-	slices cache.Indexer
-
-	mu sync.RWMutex
-	// services has them by the name of the port.
-	services map[serviceKey]map[string]*endpoints
+	mu       sync.RWMutex
+	services map[serviceKey]*service
 }
 
-func newEndpointCache(cfg Config) *endpointCache {
-	informer := cfg.EndpointSlices
-	// This fails if the node has run the proxy before, and so has the index.
-	_ = informer.AddIndexers(cache.Indexers{byService: func(obj any) ([]string, error) {
-		return []string{serviceOf(obj.(*discoveryv1.EndpointSlice)).String()}, nil
-	}})
-	return &endpointCache{cfg: cfg, slices: informer.GetIndexer(), services: map[serviceKey]map[string]*endpoints{}}
+// service is one state of a service's slices.
+type service struct {
+	slices []*discoveryv1.EndpointSlice
+	// since is when it has replaced another state, if it has. replaced is closed when it is no longer current.
+	since    time.Time
+	replaced chan struct{}
+	// ports has the endpoints of those that have had requests, by their names.
+	ports map[string]*endpoints
 }
 
-func (c *endpointCache) invalidate(key serviceKey) {
+func newEndpointCache() *endpointCache { return &endpointCache{services: map[serviceKey]*service{}} }
+
+func parseServiceKey(text string) (k serviceKey) {
+	k.namespace, k.name, _ = strings.Cut(text, "/")
+	return k
+}
+
+// set replaces the slices of a service, whose key is that of serviceKey.String.
+func (c *endpointCache) set(key string, list []*discoveryv1.EndpointSlice) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.services, key)
+	s := &service{slices: list, replaced: make(chan struct{}), ports: map[string]*endpoints{}}
+	if old := c.services[parseServiceKey(key)]; old != nil {
+		if reflect.DeepEqual(old.slices, list) {
+			return
+		}
+		s.since = time.Now()
+		close(old.replaced)
+	}
+	c.services[parseServiceKey(key)] = s
 }
 
 // retain forgets all other services.
-func (c *endpointCache) retain(keys map[serviceKey]bool) {
+func (c *endpointCache) retain(keys []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.services, func(key serviceKey, _ map[string]*endpoints) bool { return !keys[key] })
+	kept := make(map[serviceKey]*service, len(keys))
+	for _, text := range keys {
+		if key := parseServiceKey(text); c.services[key] != nil {
+			kept[key] = c.services[key]
+		}
+	}
+	c.services = kept
 }
 
 // of returns the current endpoints of a backend.
-func (c *endpointCache) of(b *ingressconfig.Backend) *endpoints {
-	key := serviceKey{b.Namespace, b.Service}
+func (c *endpointCache) of(b *ingressconfig.Backend) (e *endpoints) {
 	c.mu.RLock()
-	e := c.services[key][b.Port]
+	s := c.services[serviceKey{b.Namespace, b.Service}]
+	if s != nil {
+		e = s.ports[b.Port]
+	}
 	c.mu.RUnlock()
-	if e != nil {
+	switch {
+	case s == nil:
+		return &endpoints{}
+	case e != nil:
 		return e
 	}
+	e = &endpoints{list: selectEndpoints(s.slices, b.Port), since: s.since, replaced: s.replaced}
+	e.next.Store(rand.Uint32())
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	objects, _ := c.slices.ByIndex(byService, key.String()) // the index exists
-	if c.services[key] == nil {
-		c.services[key] = map[string]*endpoints{}
-	}
-	e = &endpoints{list: selectEndpoints(objects, b.Port, c.forgeryCheck())}
-	e.next.Store(rand.Uint32())
-	c.services[key][b.Port] = e
+	s.ports[b.Port] = e
 	return e
 }
 
-// forgeryCheck returns a function that reports whether another node has given its pod an address of this box, or of a service.
-// Nodes report the addresses themselves, and could reach what only this box may.
-func (c *endpointCache) forgeryCheck() func(*discoveryv1.Endpoint) bool {
-	forbidden := slices.Clone(c.cfg.ServiceCIDRs)
-	own, _ := net.InterfaceAddrs() // pods have to work anyway
-	for _, a := range own {
-		if p, err := netip.ParsePrefix(a.String()); err == nil {
-			forbidden = append(forbidden, netip.PrefixFrom(p.Addr(), p.Addr().BitLen()))
+const (
+	// A service whose endpoints have changed within rolloutPause is probably being rolled out.
+	rolloutPause = time.Minute
+	// catchUpTime is how long a request then waits for this node to learn of new ones.
+	catchUpTime = 2 * time.Second
+)
+
+// attempts yields the endpoints of a backend to try. If all have failed during a rollout, the last old pod may have stopped before
+// the node has learned of the first new one. It then waits for that.
+func (c *endpointCache) attempts(ctx context.Context, b *ingressconfig.Backend, preferred string) iter.Seq[endpoint] {
+	return func(yield func(endpoint) bool) {
+		var tried []endpoint
+		var timeout <-chan time.Time
+		for e := c.of(b); ; e = c.of(b) {
+			for one := range e.attempts(preferred) {
+				if slices.Contains(tried, one) {
+					continue
+				}
+				if !yield(one) || len(tried) == maxAttempts {
+					return
+				}
+				tried = append(tried, one)
+			}
+			if len(tried) == 0 || time.Since(c.of(b).since) > rolloutPause {
+				return
+			}
+			if timeout == nil {
+				timeout = time.After(catchUpTime)
+			}
+			select {
+			case <-e.replaced:
+			case <-timeout:
+				return
+			case <-ctx.Done():
+				return
+			}
 		}
-	}
-	return func(e *discoveryv1.Endpoint) bool {
-		a, err := netip.ParseAddr(e.Addresses[0])
-		return ptr.Deref(e.NodeName, c.cfg.NodeName) != c.cfg.NodeName && (err != nil || !a.IsGlobalUnicast() || contains(forbidden, a.Unmap()))
 	}
 }
 
 // selectEndpoints returns the ready endpoints, or else the terminating ones that still serve. It only
 // uses one IP family, because pods are in the slices of both.
-func selectEndpoints(objects []any, port string, isForged func(*discoveryv1.Endpoint) bool) []endpoint {
+func selectEndpoints(list []*discoveryv1.EndpointSlice, port string) []endpoint {
 	var groups [4][]endpoint // in the order of preference
-	for _, obj := range objects {
-		slice := obj.(*discoveryv1.EndpointSlice)
+	for _, slice := range list {
 		i := slices.IndexFunc(slice.Ports, func(p discoveryv1.EndpointPort) bool { return ptr.Deref(p.Name, "") == port && p.Port != nil })
 		family := slices.Index([]discoveryv1.AddressType{discoveryv1.AddressTypeIPv4, discoveryv1.AddressTypeIPv6}, slice.AddressType)
 		if i < 0 || family < 0 {
@@ -131,8 +167,6 @@ func selectEndpoints(objects []any, port string, isForged func(*discoveryv1.Endp
 		for _, e := range slice.Endpoints {
 			group := family
 			switch c := e.Conditions; {
-			case len(e.Addresses) == 0 || isForged(&e):
-				continue
 			case ptr.Deref(c.Ready, true):
 			case ptr.Deref(c.Serving, false) && ptr.Deref(c.Terminating, false):
 				group += 2
@@ -166,9 +200,12 @@ func newEndpoint(ip string, port int32) endpoint {
 type endpoints struct {
 	list []endpoint
 	next atomic.Uint32
+	// since and replaced are those of the service.
+	since    time.Time
+	replaced <-chan struct{}
 }
 
-// maxAttempts is the number of endpoints that are tried for a request.
+// maxAttempts is the number of endpoints that are tried for a request. One more is if it has appeared meanwhile.
 const maxAttempts = 3
 
 // attempts yields the endpoints to try, beginning with the one that has the preferred id, if there is one.

@@ -118,7 +118,7 @@ func (f *forwarding) RoundTrip(r *http.Request) (resp *http.Response, err error)
 		defer func() { f.connection().setEndpoint(f.chosen) }()
 	}
 	err = errNoEndpoints
-	for e := range f.s.endpoints.of(f.backend).attempts(preferred) {
+	for e := range f.s.endpoints.attempts(r.Context(), f.backend, preferred) {
 		if f.chosen != "" {
 			r = r.Clone(r.Context()) // the transport may still use the previous one
 		}

@@ -10,13 +10,18 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	certutil "k8s.io/client-go/util/cert"
+
+	"skiff/internal/ingressconfig"
 )
 
 // refusing is an address at which nothing listens.
@@ -48,6 +53,39 @@ func TestRetries(t *testing.T) {
 	f.setEndpoints("web", good, dying)
 	f.expect(f.ask("GET h/")+f.ask("GET h/"), "!502 Bad")
 	f.expect(post()+post(), "502 Bad", "\ndata")
+}
+
+// TestRetryDuringRollout checks that a request whose only endpoint stops gets to the next one, of which the node learns later.
+func TestRetryDuringRollout(t *testing.T) {
+	f := newFixture(t)
+	f.configure(`routes: [{}]`)
+	next := f.backend(echo)
+	f.setEndpoints("web", f.backend(func(http.ResponseWriter, *http.Request) {
+		f.setEndpoints("web", next)
+		panic(http.ErrAbortHandler)
+	}))
+	f.expect(f.ask("GET h/"), "200 OK", "at "+next)
+
+	synctest.Test(t, func(t *testing.T) {
+		c := newEndpointCache()
+		c.set("/web", slicesOf("web", "10.0.0.1:80", "10.0.0.2:80"))
+		c.set("/web", slicesOf("web", "10.0.0.2:80"))
+		time.AfterFunc(catchUpTime/2, func() { c.set("/web", slicesOf("web", "10.0.0.2:80", "10.0.0.3:80")) })
+		attempts := func() (tried []string, took time.Duration) {
+			begin := time.Now()
+			for e := range c.attempts(t.Context(), &ingressconfig.Backend{Service: "web"}, "") {
+				tried = append(tried, e.address)
+			}
+			return tried, time.Since(begin)
+		}
+		if tried, took := attempts(); !slices.Equal(tried, []string{"10.0.0.2:80", "10.0.0.3:80"}) || took != catchUpTime {
+			t.Errorf("during a rollout, it tries %v in %s", tried, took)
+		}
+		time.Sleep(rolloutPause)
+		if tried, took := attempts(); len(tried) != 2 || took != 0 {
+			t.Errorf("afterwards, it tries %v in %s", tried, took)
+		}
+	})
 }
 
 func TestAffinity(t *testing.T) {
@@ -239,7 +277,7 @@ func TestNTLM(t *testing.T) {
 func TestForgedEndpoints(t *testing.T) {
 	cfg := newFixture(t).cfg
 	cfg.NodeName, cfg.ServiceCIDRs = "box", []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}
-	isForged := newEndpointCache(cfg).forgeryCheck()
+	isForged := forgeryCheck(cfg)
 	for text, want := range map[string]bool{"other 10.42.1.5": false, "other 127.0.0.1": true, "other 10.43.0.1": true, "box 127.0.0.1": false} {
 		if node, address, _ := strings.Cut(text, " "); isForged(&discoveryv1.Endpoint{NodeName: &node, Addresses: []string{address}}) != want {
 			t.Errorf("%s: want %t", text, want)

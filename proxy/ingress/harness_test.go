@@ -19,7 +19,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
@@ -30,7 +29,6 @@ import (
 type fixture struct {
 	*testing.T
 	*server
-	slices cache.SharedIndexInformer
 	// plain and secure are the addresses of the ports.
 	plain, secure string
 	ports         []ingressconfig.Port
@@ -38,8 +36,8 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{T: t, slices: cache.NewSharedIndexInformer(nil, &discoveryv1.EndpointSlice{}, 0, cache.Indexers{})}
-	f.server = newServer(Config{EndpointSlices: f.slices, Logger: slog.New(slog.DiscardHandler)})
+	f := &fixture{T: t}
+	f.server = newServer(Config{Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(func() { cancel(); f.background.Wait(); f.transports.close() })
 	for public, address := range map[uint16]*string{80: &f.plain, 443: &f.secure} {
@@ -82,19 +80,18 @@ func (f *fixture) configure(text string) {
 
 // setEndpoints replaces those of a service.
 func (f *fixture) setEndpoints(service string, addresses ...string) {
-	for _, old := range f.slices.GetStore().List() {
-		if serviceOf(old.(*discoveryv1.EndpointSlice)).name == service {
-			f.must(f.slices.GetStore().Delete(old))
-		}
-	}
+	f.endpoints.set("/"+service, slicesOf(service, addresses...))
+}
+
+func slicesOf(service string, addresses ...string) (list []*discoveryv1.EndpointSlice) {
 	for _, address := range addresses {
 		at := netip.MustParseAddrPort(address)
-		f.must(f.slices.GetStore().Add(&discoveryv1.EndpointSlice{
+		list = append(list, &discoveryv1.EndpointSlice{
 			ObjectMeta: metav1.ObjectMeta{Name: service + address, Labels: map[string]string{discoveryv1.LabelServiceName: service}}, AddressType: discoveryv1.AddressTypeIPv4,
 			Ports: []discoveryv1.EndpointPort{{Port: ptr.To(int32(at.Port()))}}, Endpoints: []discoveryv1.Endpoint{{Addresses: []string{at.Addr().String()}}},
-		}))
+		})
 	}
-	f.endpoints.invalidate(serviceKey{name: service})
+	return list
 }
 
 // backend starts a server for HTTP/1.1 and h2c, and returns its address.

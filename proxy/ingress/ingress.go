@@ -4,7 +4,13 @@
 //	accept ─► PROXY header ─► SNI ─┬─► stream to a backend
 //	                               └─► TLS, HTTP ─► host ─► route ─► access, redirects, auth ─► endpoint
 //
-// Unless the node is an endpoint of the service skiff-ingress, it has no sockets and no watch.
+// That runs in a process of its own, which has no privileges and outlives Skiff
+// (docs/adr/0060-the-ingress-proxy-is-a-process-without-privileges.md):
+//
+//	Skiff: Proxy ─► supervisor ── sockets, Secrets, endpoints ──► child ─► server
+//	                           ◄─────── log, statistics ────────
+//
+// Unless the node is an endpoint of the service skiff-ingress, it has no process, no sockets and no watch.
 package ingress
 
 import (
@@ -33,20 +39,38 @@ type Config struct {
 	Forget func()
 	// ReportUnavailable publishes the ports on which the proxy cannot listen, whenever they change.
 	ReportUnavailable func(ctx context.Context, ports []uint16) error
-	Logger            *slog.Logger
+	// Warn records an event about the node.
+	Warn func(reason, message string)
+	// Dir has the files of the processes. It is created when it is needed, and need not survive a reboot.
+	Dir    string
+	Limits Limits
+	Logger *slog.Logger
+}
+
+// Limits are those that a process cannot set for itself. They outlive Skiff.
+type Limits interface {
+	// Apply limits the memory of a process, in bytes and together with the earlier ones, and the connections of its group.
+	// After an error, those that are possible apply.
+	Apply(pid int, gid uint32, memory int64) error
+	// OOMKills counts the processes that were killed for lack of memory.
+	OOMKills() uint64
+	// Remove undoes Apply, if that was called.
+	Remove() error
 }
 
 // Proxy is the ingress proxy of a node.
 type Proxy struct {
 	cfg Config
-	// server is nil unless the node runs the proxy.
-	server atomic.Pointer[server]
+	// supervisor is nil unless the node runs the proxy.
+	supervisor atomic.Pointer[supervisor]
+	health     health
 }
 
 // New returns a Proxy.
 func New(cfg Config) *Proxy { return &Proxy{cfg: cfg} }
 
-// Run serves while the node is chosen to, until ctx ends.
+// Run serves while the node is chosen to, until ctx ends. The process then goes on with its last configuration, and
+// the next Run adopts it.
 func (p *Proxy) Run(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	registration, err := p.cfg.EndpointSlices.AddEventHandler(cache.ResourceEventHandlerFuncs{
@@ -66,6 +90,7 @@ func (p *Proxy) Run(ctx context.Context) {
 			if stop != nil {
 				stop()
 			}
+			StopIfStarted(p.cfg)
 			if stop = nil; p.cfg.Forget != nil {
 				p.cfg.Forget()
 			}
@@ -81,17 +106,18 @@ func (p *Proxy) Run(ctx context.Context) {
 	}
 }
 
-// start runs a server until stop is called, which waits for it.
+// start runs a supervisor until stop is called, which waits for it.
 func (p *Proxy) start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	s := newServer(p.cfg)
-	p.server.Store(s)
+	s := newSupervisor(p.cfg, &p.health)
+	p.supervisor.Store(s)
 	var running sync.WaitGroup
 	running.Go(func() { s.run(ctx) })
 	return func() {
 		cancel()
 		running.Wait()
-		p.server.Store(nil)
+		p.supervisor.Store(nil)
+		p.health.set(false, false)
 	}
 }
 
@@ -100,8 +126,8 @@ func (p *Proxy) sliceChanged(obj any, nodesChanged chan<- struct{}) {
 	if !ok {
 		return
 	}
-	if s := p.server.Load(); s != nil {
-		s.endpoints.invalidate(serviceOf(slice))
+	if s := p.supervisor.Load(); s != nil {
+		s.serviceChanged(serviceOf(slice))
 	}
 	if slice.Namespace == ingressconfig.Namespace && ingressconfig.IsNodeSlice(slice.Namespace+"/"+slice.Name) {
 		signal(nodesChanged)

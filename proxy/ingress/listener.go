@@ -6,13 +6,10 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"strconv"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/pires/go-proxyproto"
-	"golang.org/x/sys/unix"
 
 	"skiff/internal/connlimit"
 )
@@ -39,6 +36,9 @@ type listener struct {
 	tls  *tls.Config
 	// close frees the port at once. The connections end in the background.
 	close func()
+	// retire stops accepting connections. Those that are open end after their next response.
+	retire  func()
+	retired context.Context
 
 	net.Listener
 	// prepared passes connections to the HTTP server, until closed is closed.
@@ -46,26 +46,13 @@ type listener struct {
 	closed   <-chan struct{}
 }
 
-func (s *server) listen(ctx context.Context, port uint16) (*listener, error) {
-	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
-		return raw.Control(func(fd uintptr) {
-			// Connections inherit the option. Without it, they only end when they are displaced.
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(stallTimeout.Milliseconds()))
-		})
-	}}
-	config.SetMultipathTCP(false) // it lacks that option
-	socket, err := config.Listen(ctx, "tcp", ":"+strconv.Itoa(int(port)))
-	if err != nil {
-		return nil, err
-	}
-	return s.serve(ctx, socket, port), nil
-}
-
 // serve serves a port of the configuration on a socket, until ctx ends or the listener is closed.
 func (s *server) serve(ctx context.Context, socket net.Listener, port uint16) *listener {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &listener{s: s, port: port, Listener: s.connections.Listen(socket), prepared: make(chan net.Conn), closed: ctx.Done()}
 	l.close = func() { cancel(); socket.Close() }
+	retired, retire := context.WithCancel(context.Background())
+	l.retired, l.retire = retired, func() { socket.Close(); retire() }
 	l.tls = l.tlsConfig()
 	s.background.Go(func() { l.run(ctx) })
 	return l
@@ -86,6 +73,8 @@ func (l *listener) run(ctx context.Context) {
 			MaxReceiveBufferPerConnection: receiveWindow, MaxReceiveBufferPerStream: receiveWindow / 2,
 		},
 	}
+	// Not Shutdown, which drops the connections whose first request has not been read yet.
+	defer context.AfterFunc(l.retired, func() { server.SetKeepAlivesEnabled(false) })()
 	var running sync.WaitGroup
 	running.Go(func() { _ = server.Serve(preparedListener{l}) }) // returns when the port is closed
 	running.Go(func() { l.accept(connections, &running) })

@@ -60,7 +60,7 @@ func (s *server) forwardStream(ctx context.Context, client net.Conn, h *host) {
 			return
 		}
 	}
-	for e := range s.endpoints.of(backend).attempts("") {
+	for e := range s.endpoints.attempts(ctx, backend, "") {
 		if upstream, err := dial(ctx, "tcp", e.address); err == nil {
 			defer upstream.Close()
 			defer context.AfterFunc(ctx, func() { upstream.Close() })()

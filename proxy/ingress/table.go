@@ -54,8 +54,6 @@ type table struct {
 	trustedProxies []netip.Prefix
 	challenges     []ingressconfig.Challenge
 	hosts          map[ingressconfig.Binding]*host
-	// services has the keys of all backends.
-	services map[serviceKey]bool
 	// stats are by source. The zero Source has the requests without a route.
 	stats map[ingressconfig.Source]*stats
 }
@@ -74,7 +72,7 @@ type host struct {
 func newTable(parts map[string]*part, old *table) *table {
 	t := &table{
 		ports: map[uint16]ingressconfig.Port{}, hasStreams: map[uint16]bool{}, hosts: map[ingressconfig.Binding]*host{},
-		services: map[serviceKey]bool{}, stats: map[ingressconfig.Source]*stats{},
+		stats: map[ingressconfig.Source]*stats{},
 	}
 	for _, name := range slices.Sorted(maps.Keys(parts)) {
 		p := parts[name]
@@ -118,7 +116,6 @@ func (t *table) addHost(from ingressconfig.Host, parts map[string]*part) {
 	h.isolated = h.isolated || from.Isolated
 	if from.Stream != nil && h.stream == nil {
 		h.stream, t.hasStreams[from.Port] = from.Stream, true
-		t.addBackends(from.Stream.Backends...)
 	}
 }
 
@@ -127,17 +124,7 @@ func (t *table) addRoute(r *route) {
 		h := t.host(b)
 		h.matches, h.hasIngress, h.hasRoutes = append(h.matches, r.matches...), h.hasIngress || r.isIngress(), h.hasRoutes || !r.isIngress()
 	}
-	t.addBackends(r.Backends...)
-	for _, m := range r.Mirrors {
-		t.addBackends(m.Backend)
-	}
 	t.stats[r.Source] = nil
-}
-
-func (t *table) addBackends(backends ...ingressconfig.Backend) {
-	for _, b := range backends {
-		t.services[serviceKey{b.Namespace, b.Service}] = true
-	}
 }
 
 // maxHostLength is that of a DNS name.

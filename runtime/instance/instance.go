@@ -97,3 +97,6 @@ func (i Instance) CgroupParent() string {
 	}
 	return "/kubepods-" + i.id
 }
+
+// IngressCgroup returns the cgroup of the ingress proxy.
+func (i Instance) IngressCgroup() string { return "/" + i.Table("ingress") }

@@ -105,10 +105,18 @@ func (p proxyBench) skiff() *webProxy {
 {apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: hNN, annotations: {nginx.ingress.kubernetes.io/ssl-redirect: "false"}},
  spec: {tls: [{hosts: [hNN.test]}], rules: [{host: hNN.test}], defaultBackend: {service: {name: web, port: {number: 80}}}}}`)))
 	fmt.Printf("anonymous memory of the server: %.1f MiB without Ingresses, %.1f MiB with %d\n", before, settled(), ingressHosts)
-	if out, err := exec.Command("taskset", "-apc", "0", strconv.Itoa(p.PID())).CombinedOutput(); err != nil {
+	pid := p.PID() // versions without a process for the proxy can be compared
+	for _, process := range p.Processes() {
+		if process.Name == "skiff-ingress" {
+			pid = process.PID
+		}
+	}
+	resident, anonymous := memory(p.B, pid)
+	fmt.Printf("the proxy's process: %.1f MiB resident, %.1f MiB anonymous\n", resident, anonymous)
+	if out, err := exec.Command("taskset", "-apc", "0", strconv.Itoa(pid)).CombinedOutput(); err != nil {
 		p.Fatalf("taskset: %v: %s", err, out)
 	}
-	return &webProxy{name: "Skiff, the whole server", pid: p.PID(), port: 80}
+	return &webProxy{name: "Skiff", pid: pid, port: 80}
 }
 
 func nginxConfig(dir, name, servers string) string {

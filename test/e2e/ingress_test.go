@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	certutil "k8s.io/client-go/util/cert"
@@ -106,8 +107,13 @@ func TestIngress(t *testing.T) {
   spec: {podSelector: {}, ingress: [{from: [{namespaceSelector: {}, podSelector: {matchLabels: {k8s-app: skiff-ingress}}}]}]}}`)
 	pods := s.pods(t)
 	s.inPod(t, pods[1], reaches(false, "http", pods[0])[0])
-	s.agent.Stop() // closes the proxy's connections to the pods
+	s.agent.Stop()
 	s.server.Stop()
+	for _, p := range s.agent.Processes() { // so that the next one has only the agent's disk, and no connections to the pods
+		if p.Name == "skiff-ingress" {
+			_ = syscall.Kill(p.PID, syscall.SIGKILL)
+		}
+	}
 	s.agent.ResumeAgent()
 	b.sees(t, "https://shop.test/", pods[0].Name)
 

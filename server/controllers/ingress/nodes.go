@@ -102,7 +102,7 @@ func (r *reconciler) nodeWarnings(out *translate.Output, nodes []*corev1.Node, e
 		for _, n := range nodes {
 			for _, port := range ports {
 				if !listensOn(n, port) {
-					warnings = append(warnings, translate.Warning{Object: o, Reason: "PortUnavailable", Message: fmt.Sprintf("Another program on the node %s uses the port %d", n.Name, port)})
+					warnings = append(warnings, translate.Warning{Object: o, Reason: "PortUnavailable", Message: fmt.Sprintf("The proxy on the node %s does not listen on the port %d: another program uses it, or the proxy keeps failing, as the node's events would say", n.Name, port)})
 				}
 			}
 		}

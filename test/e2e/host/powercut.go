@@ -52,12 +52,12 @@ func (p *place) killAll(in instance.Instance) error {
 	}
 }
 
-// cgroups returns the cgroups of the instance's pods, one in each hierarchy.
+// cgroups returns the cgroups of the instance's pods and of its ingress proxy, in each hierarchy.
 func cgroups(in instance.Instance) []string {
 	var dirs []string
 	for _, root := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/*"} {
-		found, err := filepath.Glob(root + in.CgroupParent())
-		if err == nil {
+		for _, name := range []string{in.CgroupParent(), in.IngressCgroup()} {
+			found, _ := filepath.Glob(root + name) // the pattern is valid
 			dirs = append(dirs, found...)
 		}
 	}

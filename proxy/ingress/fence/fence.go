@@ -1,0 +1,69 @@
+// Package fence keeps the ingress proxy's process from connecting to loopback and link-local addresses. Programs that
+// listen there, such as a database of the box or the metadata service of a cloud, trust whoever reaches them. The API
+// accepts no endpoints with such addresses, so only a proxy that was taken over would try.
+package fence
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+var forbidden = []string{"127.0.0.0/8", "169.254.0.0/16", "::1/128", "fe80::/10"}
+
+// Apply creates or replaces a table that refuses such connections to the processes of a group.
+func Apply(name string, gid uint32) error {
+	conn := &nftables.Conn{}
+	table := conn.AddTable(&nftables.Table{Family: nftables.TableFamilyINet, Name: name})
+	conn.FlushTable(table)
+	// After NAT, to see where a packet really goes.
+	chain := conn.AddChain(&nftables.Chain{Table: table, Name: "output", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityFilter})
+	for _, text := range forbidden {
+		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: refuse(gid, netip.MustParsePrefix(text))})
+	}
+	if err := conn.Flush(); err != nil {
+		return fmt.Errorf("write the nftables table %s: %w", name, err)
+	}
+	return nil
+}
+
+// refuse returns a rule that rejects the first packet of a connection. Answers to clients with these addresses pass.
+func refuse(gid uint32, to netip.Prefix) []expr.Any {
+	const flagsOffset, syn, ack = 13, 0x02, 0x10
+	family, offset, size := byte(unix.NFPROTO_IPV4), uint32(16), uint32(net.IPv4len)
+	if to.Addr().Is6() {
+		family, offset, size = unix.NFPROTO_IPV6, 24, net.IPv6len
+	}
+	is := func(value ...byte) expr.Any { return &expr.Cmp{Register: 1, Data: value} }
+	masked := func(mask ...byte) expr.Any {
+		return &expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: uint32(len(mask)), Mask: mask, Xor: make([]byte, len(mask))}
+	}
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, is(family),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: size},
+		masked(net.CIDRMask(to.Bits(), to.Addr().BitLen())...), is(to.Addr().AsSlice()...),
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, is(unix.IPPROTO_TCP),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsOffset, Len: 1}, masked(syn | ack), is(syn),
+		&expr.Meta{Key: expr.MetaKeySKGID, Register: 1}, is(binaryutil.NativeEndian.PutUint32(gid)...),
+		&expr.Reject{Type: unix.NFT_REJECT_TCP_RST},
+	}
+}
+
+// Remove removes the table, if it exists.
+func Remove(name string) error {
+	conn := &nftables.Conn{}
+	table, err := conn.ListTableOfFamily(name, nftables.TableFamilyINet)
+	if err != nil {
+		return nil // also if the kernel has no nftables
+	}
+	conn.DelTable(table)
+	if err := conn.Flush(); err != nil {
+		return fmt.Errorf("remove the nftables table %s: %w", name, err)
+	}
+	return nil
+}

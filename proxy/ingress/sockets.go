@@ -1,0 +1,55 @@
+package ingress
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// openPort returns a socket that listens on a port of all addresses.
+func openPort(ctx context.Context, port uint16) (*os.File, error) {
+	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
+		return raw.Control(func(fd uintptr) {
+			// Connections inherit the option. Without it, they only end when they are displaced.
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(stallTimeout.Milliseconds()))
+		})
+	}}
+	config.SetMultipathTCP(false) // it lacks that option
+	l, err := config.Listen(ctx, "tcp", ":"+strconv.Itoa(int(port)))
+	if err != nil {
+		return nil, err
+	}
+	defer l.Close()
+	raw, err := l.(*net.TCPListener).SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	// Not the method File: Fd of its result makes the socket blocking, for all processes that have it.
+	var copied int
+	if closed := raw.Control(func(fd uintptr) { copied, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) }); closed != nil || err != nil {
+		return nil, errors.Join(closed, err)
+	}
+	return os.NewFile(uintptr(copied), "socket"), nil
+}
+
+// listensOn reports whether a file, which may be nil, is a TCP socket that listens on a port of all addresses.
+func listensOn(file *os.File, port uint16) bool {
+	fd := int(file.Fd())
+	listening, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN)
+	protocol, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PROTOCOL)
+	if listening != 1 || protocol != unix.IPPROTO_TCP {
+		return false
+	}
+	switch address, _ := unix.Getsockname(fd); a := address.(type) {
+	case *unix.SockaddrInet4:
+		return a.Port == int(port) && a.Addr == [4]byte{}
+	case *unix.SockaddrInet6:
+		return a.Port == int(port) && a.Addr == [16]byte{}
+	}
+	return false
+}
