@@ -92,6 +92,7 @@ func (n *Node) SetAddedServiceCIDRs(ranges []netip.Prefix) {
 }
 
 func (n *Node) networkChanged() {
+	n.checkSources()
 	if n.proxy != nil {
 		n.proxy.NetworkChanged()
 	}

@@ -129,6 +129,8 @@ type Node struct {
 	// overlay carries traffic between nodes. network configures this node's pods.
 	overlay *overlay.Overlay
 	network *network
+	// sourcesStale wakes publishSources.
+	sourcesStale chan struct{}
 
 	mu      sync.Mutex
 	ips     []netip.Addr
@@ -145,7 +147,7 @@ func New(cfg Config, deps kubelet.Deps, factory informers.Factory) (*Node, error
 	deps.DefaultPod = func(p *corev1.Pod) { defaults.PodSpec(&p.Spec) }
 	cfg.Kubelet.ReservedPorts, cfg.Proxy.ReservedPorts = cfg.ReservedPorts, cfg.ReservedPorts
 	cfg.Proxy.Client = deps.Client
-	n := &Node{cfg: cfg, deps: deps, ips: cfg.Kubelet.NodeIPs, lease: cfg.Kubelet.LeaseDuration}
+	n := &Node{cfg: cfg, deps: deps, ips: cfg.Kubelet.NodeIPs, lease: cfg.Kubelet.LeaseDuration, sourcesStale: make(chan struct{}, 1)}
 	n.policies, n.ingress = n.newEnforcer(factory), n.newIngress(factory)
 	err := n.makeOverlay(factory)
 	if err != nil || cfg.DisableProxy {
@@ -249,6 +251,7 @@ func (n *Node) Run(ctx context.Context, open func() (*Runtime, error), ready fun
 	}
 	group.Go(func() error { return userlimit.Run(ctx) })
 	group.Go(func() error { n.ingress.Run(ctx); return nil })
+	group.Go(func() error { n.publishSources(ctx); return nil })
 	group.Go(func() error { return n.overlay.Run(ctx, started) })
 	if n.proxy == nil {
 		started()

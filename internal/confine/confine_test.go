@@ -65,7 +65,6 @@ func attempt(address string) {
 		"netlink":           second(unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW, 0)),
 		"UDP":               second(unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)),
 		"MPTCP":             second(unix.Socket(unix.AF_INET, unix.SOCK_STREAM, unix.IPPROTO_MPTCP)),
-		"bind":              unix.Bind(tcp, &unix.SockaddrInet4{}),
 		"listen":            unix.Listen(tcp, 1),
 		"socket option":     unix.SetsockoptString(tcp, unix.IPPROTO_TCP, unix.TCP_ULP, "tls"),
 		"lock":              second(unix.FcntlInt(uintptr(tcp), unix.F_SETLEASE, unix.F_RDLCK)),

@@ -24,12 +24,12 @@ type condition struct{ argument, mask, value uint32 }
 func is(argument, value uint32) condition { return condition{argument, math.MaxUint32, value} }
 
 // rules returns what Go's runtime needs, and its package net for TCP. Nothing among them takes a path, creates a process or
-// reaches another one, and the only sockets that can be made are those for outgoing TCP connections.
+// reaches another one, and the only sockets that can be made are those for outgoing TCP connections. They can choose their port, but not listen.
 func rules(pid uint32) (all []rule) {
 	allow := func(call uint32, conditions ...condition) { all = append(all, rule{call, conditions}) }
 	for _, call := range slices.Concat([]uint32{
 		unix.SYS_READ, unix.SYS_WRITE, unix.SYS_EPOLL_PWAIT, unix.SYS_FUTEX, unix.SYS_NANOSLEEP, unix.SYS_EPOLL_CTL, unix.SYS_WRITEV, unix.SYS_CLOSE,
-		unix.SYS_ACCEPT4, unix.SYS_CONNECT, unix.SYS_SHUTDOWN, unix.SYS_GETSOCKNAME, unix.SYS_GETPEERNAME, unix.SYS_GETSOCKOPT, unix.SYS_RECVMSG, unix.SYS_SENDMSG,
+		unix.SYS_ACCEPT4, unix.SYS_BIND, unix.SYS_CONNECT, unix.SYS_SHUTDOWN, unix.SYS_GETSOCKNAME, unix.SYS_GETPEERNAME, unix.SYS_GETSOCKOPT, unix.SYS_RECVMSG, unix.SYS_SENDMSG,
 		unix.SYS_MADVISE, unix.SYS_MUNMAP, unix.SYS_GETRANDOM, unix.SYS_CLOCK_GETTIME, unix.SYS_EPOLL_CREATE1, unix.SYS_EVENTFD2,
 		unix.SYS_RT_SIGACTION, unix.SYS_RT_SIGPROCMASK, unix.SYS_RT_SIGRETURN, unix.SYS_SIGALTSTACK, unix.SYS_RESTART_SYSCALL,
 		unix.SYS_SCHED_YIELD, unix.SYS_SCHED_GETAFFINITY, unix.SYS_GETPID, unix.SYS_GETTID, unix.SYS_EXIT, unix.SYS_EXIT_GROUP,
@@ -46,7 +46,7 @@ func rules(pid uint32) (all []rule) {
 	for _, option := range [][2]uint32{
 		{unix.IPPROTO_TCP, unix.TCP_NODELAY}, {unix.SOL_SOCKET, unix.SO_KEEPALIVE}, {unix.IPPROTO_TCP, unix.TCP_KEEPIDLE}, {unix.IPPROTO_TCP, unix.TCP_KEEPINTVL},
 		{unix.IPPROTO_TCP, unix.TCP_KEEPCNT}, {unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT}, {unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT},
-		{unix.SOL_SOCKET, unix.SO_RCVBUF}, {unix.SOL_SOCKET, unix.SO_SNDBUF}, {unix.IPPROTO_IPV6, unix.IPV6_V6ONLY},
+		{unix.SOL_SOCKET, unix.SO_RCVBUF}, {unix.SOL_SOCKET, unix.SO_SNDBUF}, {unix.SOL_SOCKET, unix.SO_REUSEADDR}, {unix.IPPROTO_IPV6, unix.IPV6_V6ONLY},
 	} {
 		allow(unix.SYS_SETSOCKOPT, is(1, option[0]), is(2, option[1]))
 	}

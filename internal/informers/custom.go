@@ -18,29 +18,36 @@ import (
 type Definitions interface {
 	// ServedVersion returns a version in which a resource is served, "" if there is none.
 	ServedVersion(ctx context.Context, r schema.GroupResource) (string, error)
-	// Notify calls changed after a definition in an API group has changed, until ctx ends. changed must not block.
+	// Notify calls changed after a definition in an API group, or in any for "", has changed, until ctx ends. changed must not block.
 	Notify(ctx context.Context, group string, changed func())
+	// Policies returns the served resources whose objects may attach to routes, in the way of Gateway API.
+	Policies(ctx context.Context) ([]schema.GroupResource, error)
 }
 
 // NewCustom returns an informer for a custom resource whose definition can come and go. While there is none,
 // the informer is empty. It stores values of type *T, which must embed metav1.ObjectMeta and fit all versions. Objects that do
 // not fit only have their metadata. The caller runs the informer.
 func NewCustom[T any](client dynamic.Interface, definitions Definitions, r schema.GroupResource) cache.SharedIndexInformer {
+	return NewConverted(client, definitions, r, func(u *unstructured.Unstructured) *T {
+		u.SetManagedFields(nil)
+		typed := new(T)
+		if runtime.DefaultUnstructuredConverter.FromUnstructured(u.Object, typed) != nil {
+			typed = new(T)
+			_ = runtime.DefaultUnstructuredConverter.FromUnstructured(map[string]any{"metadata": u.Object["metadata"]}, typed) // the API server has validated it
+		}
+		return typed
+	})
+}
+
+// NewConverted is like NewCustom, with a function that makes the values. It cannot fail, which would keep the informer from ever syncing.
+func NewConverted[T any](client dynamic.Interface, definitions Definitions, r schema.GroupResource, convert func(*unstructured.Unstructured) *T) cache.SharedIndexInformer {
 	lw := &customListWatch{client, definitions, r}
 	informer := cache.NewSharedIndexInformer(lw, &unstructured.Unstructured{}, 0, cache.Indexers{})
 	_ = informer.SetTransform(func(obj any) (any, error) { // fails only once it has run
-		u, ok := obj.(*unstructured.Unstructured)
-		if !ok {
-			return obj, nil
+		if u, ok := obj.(*unstructured.Unstructured); ok {
+			return convert(u), nil
 		}
-		u.SetManagedFields(nil)
-		typed := new(T)
-		if runtime.DefaultUnstructuredConverter.FromUnstructured(u.Object, typed) == nil {
-			return typed, nil
-		}
-		// An error would keep the informer from ever syncing.
-		typed = new(T)
-		return typed, runtime.DefaultUnstructuredConverter.FromUnstructured(map[string]any{"metadata": u.Object["metadata"]}, typed)
+		return obj, nil
 	})
 	return informer
 }

@@ -26,6 +26,12 @@ const (
 	ServiceName = "skiff-ingress"
 )
 
+// ManagedBy is the value of ManagedByLabel on the objects that the leader creates for the proxy, and removes when they are no longer needed.
+const (
+	ManagedByLabel = "app.kubernetes.io/managed-by"
+	ManagedBy      = "ingress.skiff.io"
+)
+
 // SecretType is the type of the Secrets. They have a Config under ConfigKey, or a certificate under the keys of a TLS Secret.
 const SecretType corev1.SecretType = "skiff.io/ingress"
 
@@ -65,9 +71,11 @@ type Config struct {
 	Ports []Port `json:"ports,omitempty"`
 	// TrustedProxies are clients that may name the real client, in X-Forwarded-For or with the PROXY protocol.
 	TrustedProxies []netip.Prefix `json:"trustedProxies,omitempty"`
-	Hosts          []Host         `json:"hosts,omitempty"`
-	Routes         []Route        `json:"routes,omitempty"`
-	Challenges     []Challenge    `json:"challenges,omitempty"`
+	// Nodes are all nodes of the cluster.
+	Nodes      []Node      `json:"nodes,omitempty"`
+	Hosts      []Host      `json:"hosts,omitempty"`
+	Routes     []Route     `json:"routes,omitempty"`
+	Challenges []Challenge `json:"challenges,omitempty"`
 	// Owns has the host names that belong to the part's namespace. Only the next leader reads them.
 	Owns []string `json:"owns,omitempty"`
 }
@@ -96,6 +104,8 @@ type Port struct {
 	TLS    bool   `json:"tls,omitempty"`
 	// StrictSNI refuses TLS connections to unknown hosts. Otherwise they get a self-signed certificate.
 	StrictSNI bool `json:"strictSNI,omitempty"`
+	// Access has the source ranges of the load balancer in front of the port.
+	Access Access `json:"access,omitzero"`
 }
 
 // Binding is a host name on a port.

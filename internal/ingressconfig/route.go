@@ -75,6 +75,9 @@ type Access struct {
 	Denied  []netip.Prefix `json:"denied,omitempty"`
 }
 
+// Restricts reports whether any client may be refused.
+func (a Access) Restricts() bool { return len(a.Allowed)+len(a.Denied) > 0 }
+
 // CORS is as in HTTPRoute. Origins may contain one *.
 type CORS struct {
 	Origins       []string `json:"origins,omitempty"`

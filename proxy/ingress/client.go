@@ -2,23 +2,25 @@ package ingress
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+
+	"skiff/internal/ingressconfig"
 )
 
 // identifyClient sets the client's address and scheme. Behind trusted proxies, the client is the last address in X-Forwarded-For
 // that is not one of them, because it can put anything before its own.
 func (x *exchange) identifyClient() {
-	at, _ := netip.ParseAddrPort(x.r.RemoteAddr) // invalid after a PROXY header for a UNIX socket, which no range contains
-	x.peer = at.Addr().Unmap().WithZone("")
+	x.peer, x.origin = x.t.nodes.peerOf(x.r.RemoteAddr)
 	x.client, x.scheme = x.peer, "http"
 	if x.r.TLS != nil {
 		x.scheme = "https"
 	}
-	if x.proxied = contains(x.t.trustedProxies, x.peer); !x.proxied {
+	if x.proxied = x.origin.within(x.t.trustedProxies); !x.proxied {
 		return
 	}
 	first, _, _ := strings.Cut(x.r.Header.Get("X-Forwarded-Proto"), ",")
@@ -32,10 +34,24 @@ func (x *exchange) identifyClient() {
 		return
 	}
 	for _, hop := range slices.Backward(strings.Split(x.forwardedFor(), ",")) {
-		if x.client = parseHop(hop); !contains(x.t.trustedProxies, x.client) {
+		x.client = parseHop(hop)
+		if x.origin = x.t.nodes.originOf(x.client, 0); !x.origin.within(x.t.trustedProxies) {
 			return
 		}
 	}
+}
+
+// rejectClient applies source ranges.
+func (x *exchange) rejectClient(access ingressconfig.Access) bool {
+	switch {
+	case x.origin.passes(access):
+		return false
+	case x.origin[0] == only(x.client):
+		x.fail(http.StatusForbidden, fmt.Sprintf("The address %s is not allowed.", x.client))
+	default:
+		x.fail(http.StatusForbidden, fmt.Sprintf("The client is hidden behind %s, and can be anywhere in %v, which is not allowed.", cmp.Or(x.client, x.peer), x.origin))
+	}
+	return true
 }
 
 // parseHop accepts an address with or without a port. Otherwise it returns the zero Addr, which has none of the proxy's privileges.

@@ -13,6 +13,8 @@ import (
 // NTLM and Negotiate (RFC 4559) authenticate a connection, not a request. So a client that uses them gets its own
 // connections to the backend, or the next client would inherit its identity. They close when they are idle.
 type connection struct {
+	socket net.Conn
+
 	mu sync.Mutex
 	// transports is nil until the client has used such a scheme. last is the id of its endpoint.
 	transports transports
@@ -21,8 +23,8 @@ type connection struct {
 
 type connectionKey struct{}
 
-func withConnection(ctx context.Context, _ net.Conn) context.Context {
-	return context.WithValue(ctx, connectionKey{}, &connection{})
+func withConnection(ctx context.Context, conn net.Conn) context.Context {
+	return context.WithValue(ctx, connectionKey{}, &connection{socket: socketOf(conn)})
 }
 
 func (x *exchange) connection() *connection {
@@ -30,12 +32,12 @@ func (x *exchange) connection() *connection {
 }
 
 // transportsFor returns the client's own transports, nil if it needs none.
-func (c *connection) transportsFor(r *http.Request) transports {
+func (c *connection) transportsFor(s *server, r *http.Request) transports {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, credentials := range r.Header["Authorization"] {
 		if scheme, _, _ := strings.Cut(credentials, " "); c.transports == nil && (strings.EqualFold(scheme, "NTLM") || strings.EqualFold(scheme, "Negotiate")) {
-			c.transports = newTransports()
+			c.transports = s.newTransports()
 		}
 	}
 	return c.transports

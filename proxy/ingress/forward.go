@@ -113,7 +113,7 @@ func (f *forwarding) RoundTrip(r *http.Request) (resp *http.Response, err error)
 		}
 	}
 	transports, preferred := f.s.transports, f.cookie
-	if own := f.connection().transportsFor(r); own != nil {
+	if own := f.connection().transportsFor(f.s, r); own != nil {
 		transports, preferred = own, cmp.Or(preferred, f.connection().endpoint())
 		defer func() { f.connection().setEndpoint(f.chosen) }()
 	}

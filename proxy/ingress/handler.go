@@ -23,6 +23,8 @@ type exchange struct {
 	// peer is the other end of the connection. client differs from it if that is a trusted proxy.
 	peer, client netip.Addr
 	proxied      bool
+	// origin is what source ranges judge in place of client.
+	origin origin
 	// scheme is the one that the client has used.
 	scheme string
 	// host is in lower case and has no port. path is decoded and normalized. query is parsed on demand.
@@ -52,7 +54,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // handle passes a request through all steps. Each one returns true if it has responded.
 func (x *exchange) handle() {
 	x.identifyClient()
-	if x.rejectMalformed() || x.answerChallenge() {
+	if x.rejectAtPort() || x.rejectMalformed() || x.answerChallenge() {
 		return
 	}
 	if x.match = x.t.find(x); x.match == nil {
@@ -60,8 +62,7 @@ func (x *exchange) handle() {
 		return
 	}
 	x.route = x.match.route
-	if !allows(x.route.Access, x.client) {
-		x.fail(http.StatusForbidden, fmt.Sprintf("The address %s is not allowed.", x.client))
+	if x.rejectClient(x.route.Access) {
 		return
 	}
 	if !x.s.requests.take(x.client, x.route.Source.Namespace) {
@@ -78,6 +79,11 @@ func (x *exchange) handle() {
 	} else if !x.failWith(x.backend.Error) {
 		x.forward()
 	}
+}
+
+// rejectAtPort applies the source ranges of the load balancer. They may be meant for a trusted proxy, or for its clients.
+func (x *exchange) rejectAtPort() bool {
+	return x.port.Access.Restricts() && !x.t.admits(x.port, x.connection().socket) && x.rejectClient(x.port.Access)
 }
 
 // rejectMalformed sets the host and the path. net/http has already rejected ambiguous framing, and encodes each

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/pires/go-proxyproto"
-
-	"skiff/internal/connlimit"
 )
 
 // Limits for clients.
@@ -108,14 +106,22 @@ func (l *listener) accept(ctx context.Context, running *sync.WaitGroup) {
 func (l *listener) prepare(ctx context.Context, conn net.Conn) {
 	socket, t := conn, l.s.table.Load()
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
-	if contains(t.trustedProxies, connlimit.AddrOf(conn)) {
+	_, peer := t.nodes.peerOf(conn.RemoteAddr().String())
+	admitted := peer.passes(t.ports[l.port].Access)
+	if peer.within(t.trustedProxies) {
 		conn = proxyproto.NewConn(conn, proxyproto.WithPolicy(proxyproto.USE), proxyproto.SetReadHeaderTimeout(headerTimeout))
+	} else if !admitted {
+		socket.Close()
+		return
 	}
 	if t.hasStreams[l.port] {
 		var name string
 		name, conn = peekServerName(conn)
 		if h := t.streamHost(l.port, name); h != nil {
-			l.s.forwardStream(ctx, conn, h)
+			if admitted || t.admits(t.ports[l.port], conn) {
+				l.s.forwardStream(ctx, conn, h)
+			}
+			socket.Close()
 			return
 		}
 	}

@@ -39,10 +39,11 @@ type server struct {
 func newServer(cfg Config) *server {
 	limit := capacity()
 	s := &server{
-		cfg: cfg, endpoints: newEndpointCache(), transports: newTransports(),
+		cfg: cfg, endpoints: newEndpointCache(),
 		connections: &connlimit.Limiter{Limit: limit}, requests: newSlots(limit), hashing: make(chan struct{}, 1), matching: make(chan struct{}, 1),
 		selfSigned: sync.OnceValues(newSelfSigned), errorLog: slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug),
 	}
+	s.transports = s.newTransports()
 	s.table.Store(&table{})
 	return s
 }

@@ -44,8 +44,9 @@ func (c *replayConn) Unwrap() net.Conn { return c.Conn }
 func (s *server) forwardStream(ctx context.Context, client net.Conn, h *host) {
 	defer client.Close()
 	from, namespace := connlimit.AddrOf(client), h.stream.Source.Namespace
+	_, origin := s.table.Load().nodes.peerOf(client.RemoteAddr().String())
 	backend := pickBackend(h.stream.Backends)
-	if backend == nil || backend.Error != nil || !allows(h.stream.Access, from) || !s.requests.take(from, namespace) {
+	if backend == nil || backend.Error != nil || !origin.passes(h.stream.Access) || !s.requests.take(from, namespace) {
 		return
 	}
 	defer s.requests.release(from, namespace)
@@ -61,7 +62,7 @@ func (s *server) forwardStream(ctx context.Context, client net.Conn, h *host) {
 		}
 	}
 	for e := range s.endpoints.attempts(ctx, backend, "") {
-		if upstream, err := dial(ctx, "tcp", e.address); err == nil {
+		if upstream, err := s.dial(ctx, "tcp", e.address); err == nil {
 			defer upstream.Close()
 			defer context.AfterFunc(ctx, func() { upstream.Close() })()
 			splice(client, upstream)

@@ -52,6 +52,7 @@ type table struct {
 	ports          map[uint16]ingressconfig.Port
 	hasStreams     map[uint16]bool
 	trustedProxies []netip.Prefix
+	nodes          nodes
 	challenges     []ingressconfig.Challenge
 	hosts          map[ingressconfig.Binding]*host
 	// stats are by source. The zero Source has the requests without a route.
@@ -80,6 +81,9 @@ func newTable(parts map[string]*part, old *table) *table {
 			t.ports[port.Number] = port
 		}
 		t.trustedProxies, t.challenges = append(t.trustedProxies, p.config.TrustedProxies...), append(t.challenges, p.config.Challenges...)
+		for _, n := range p.config.Nodes {
+			t.nodes.add(n)
+		}
 		for _, h := range p.config.Hosts {
 			t.addHost(h, parts)
 		}
@@ -188,8 +192,4 @@ func (t *table) find(x *exchange) *match {
 
 func contains(prefixes []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
-}
-
-func allows(access ingressconfig.Access, client netip.Addr) bool {
-	return (len(access.Allowed) == 0 || contains(access.Allowed, client)) && !contains(access.Denied, client)
 }

@@ -26,7 +26,7 @@ const (
 // transports has the connections to all endpoints, by protocol.
 type transports map[ingressconfig.Protocol]*http.Transport
 
-func newTransports() transports {
+func (s *server) newTransports() transports {
 	all := transports{}
 	for _, p := range []ingressconfig.Protocol{ingressconfig.HTTP, ingressconfig.HTTPS, ingressconfig.H2C, ingressconfig.H2} {
 		protocols := &http.Protocols{}
@@ -34,7 +34,7 @@ func newTransports() transports {
 		protocols.SetUnencryptedHTTP2(p == ingressconfig.H2C)
 		protocols.SetHTTP2(p == ingressconfig.H2)
 		all[p] = &http.Transport{
-			Protocols: protocols, DialContext: dial, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
+			Protocols: protocols, DialContext: s.dial, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
 			MaxIdleConns: 1024, MaxIdleConnsPerHost: 256, IdleConnTimeout: backendIdleTimeout, ExpectContinueTimeout: time.Second,
 			// Pods are addressed by IP and mostly have self-signed certificates. ingress-nginx does not verify them either.
 			TLSClientConfig: &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}, TLSHandshakeTimeout: headerTimeout,
@@ -67,9 +67,9 @@ type dialError struct{ error }
 
 func (e dialError) Unwrap() error { return e.error }
 
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (s *server) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	timeout, _ := ctx.Value(connectTimeoutKey{}).(time.Duration)
-	conn, err := (&net.Dialer{Timeout: cmp.Or(timeout, defaultConnectTimeout)}).DialContext(ctx, network, address)
+	conn, err := s.table.Load().nodes.connect(ctx, &net.Dialer{Timeout: cmp.Or(timeout, defaultConnectTimeout)}, network, address)
 	if err != nil {
 		return nil, dialError{err}
 	}

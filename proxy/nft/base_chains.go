@@ -74,6 +74,7 @@ func (t *Table) addBaseChains() {
 	t.chain(chainClosed, t.frontends(t.closed, t.closedNodePorts)...)
 	t.addUnclaimedChain()
 	t.addClampChain()
+	t.addMasqueradeChains()
 	t.chain(chainFirewall, f.registers().destination().protocolAndPort().verdict(t.firewall))
 
 	// These rules are repeated in each hook, because a common chain would cost every new connection
@@ -188,8 +189,8 @@ func (t *Table) masqueradeRules() [][]expr.Any {
 	f := t.f
 	hairpin := f.registers().source().destination()
 	rules := [][]expr.Any{
-		rule(f.equal(f.saddr, t.localhostSource), []expr.Any{masquerade()}),
-		rule(isMarked(), setMark(false), []expr.Any{masquerade()}),
+		rule(f.equal(f.saddr, t.localhostSource), goTo(chainMasquerade)),
+		rule(isMarked(), setMark(false), goTo(chainMasquerade)),
 		rule(forwarded(), hairpin.exprs, []expr.Any{
 			&expr.Lookup{SourceRegister: firstRegister, SetName: t.hairpin.Name, SetID: t.hairpin.ID}, masquerade(),
 		}),
@@ -200,7 +201,7 @@ func (t *Table) masqueradeRules() [][]expr.Any {
 	}
 	for _, p := range t.cfg.PodCIDRs {
 		if f.has(p.Addr()) {
-			rules = append(rules, rule(f.within(f.saddr, p, true), []expr.Any{masquerade()}))
+			rules = append(rules, rule(f.within(f.saddr, p, true), goTo(chainMasquerade)))
 		}
 	}
 	return rules

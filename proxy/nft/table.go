@@ -90,6 +90,9 @@ func (t *Table) Reset(rules service.Rules) error {
 	if err := t.Apply(service.Diff(nil, rules)); err != nil {
 		return err
 	}
+	if err := t.addPortRanges(); err != nil {
+		return err
+	}
 	return t.closeBeforeRouting()
 }
 

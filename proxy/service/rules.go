@@ -8,6 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+
+	"skiff/internal/ingressconfig"
 )
 
 // Node describes the node for which services are compiled.
@@ -117,6 +119,10 @@ func (c *compiler) family(clusterIP netip.Addr, all []*discoveryv1.EndpointSlice
 func (c *compiler) external() *Backend {
 	if c.svc.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal {
 		return &Backend{Endpoints: c.local, Internal: c.cluster, Masquerade: MasqueradeNever}
+	}
+	if c.svc.Labels[ingressconfig.ManagedByLabel] == ingressconfig.ManagedBy && len(c.local) > 0 {
+		// Every node of the ingress proxy has all routes, and only this one can know the client.
+		return &Backend{Endpoints: c.local, Masquerade: MasqueradeAlways}
 	}
 	return &Backend{Endpoints: c.cluster, Masquerade: MasqueradeAlways}
 }

@@ -18,6 +18,8 @@ type definition struct {
 	revision int64
 	// specHash covers the schemas too.
 	specHash uint64
+	// isPolicy means that its objects may attach to routes.
+	isPolicy bool
 	// served is nil if the custom resource is not served.
 	served *resource
 }
@@ -39,6 +41,7 @@ func decodeDefinition(value []byte, revision int64) (*definition, error) {
 	if err := d.Unmarshal(without(value, fieldSpec, fieldVersions, fieldSchema)); err != nil {
 		return nil, err
 	}
+	d.isPolicy = metav1.HasLabel(d.ObjectMeta, policyLabel) || hasTargets(value, d.Spec.Names.Kind)
 	approval, approved := d.Annotations[apiextensionsv1.KubeAPIApprovedAnnotation]
 	d.ObjectMeta = metav1.ObjectMeta{
 		Name: d.Name, UID: d.UID, CreationTimestamp: d.CreationTimestamp, DeletionTimestamp: d.DeletionTimestamp, Finalizers: d.Finalizers,

@@ -24,7 +24,7 @@ func (m *Manager) ServedVersion(ctx context.Context, r schema.GroupResource) (st
 // Notify implements informers.Definitions.
 func (m *Manager) Notify(ctx context.Context, group string, changed func()) {
 	observer := func(d *definition) {
-		if d.Spec.Group == group {
+		if group == "" || d.Spec.Group == group {
 			changed()
 		}
 	}

@@ -29,6 +29,9 @@ func (noDefinitions) ServedVersion(context.Context, schema.GroupResource) (strin
 	return "", nil
 }
 func (noDefinitions) Notify(context.Context, string, func()) {}
+func (noDefinitions) Policies(context.Context) ([]schema.GroupResource, error) {
+	return nil, nil
+}
 
 // cluster is a running feed, and the copy of a client.
 type cluster struct {

@@ -17,6 +17,9 @@ func (noDefinitions) ServedVersion(context.Context, schema.GroupResource) (strin
 	return "", nil
 }
 func (noDefinitions) Notify(context.Context, string, func()) {}
+func (noDefinitions) Policies(context.Context) ([]schema.GroupResource, error) {
+	return nil, nil
+}
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {
 	c := ingress.New(ingress.Config{

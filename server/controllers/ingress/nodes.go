@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,10 +37,10 @@ func hasLabel(n *corev1.Node) bool {
 	return ok
 }
 
-// nodeSource triggers the controller for changes of nodes that may be chosen.
+// nodeSource triggers the controller for changes of nodes that may be chosen, and of the sources of any node.
 func (r *reconciler) nodeSource() reconcile.Source {
 	return reconcile.Watch(r.Informers.Nodes().Informer(), func(old, now *corev1.Node, enqueue func(string)) {
-		if old == nil || now == nil || !maps.Equal(old.Labels, now.Labels) {
+		if old == nil || now == nil || !maps.Equal(old.Labels, now.Labels) || !reflect.DeepEqual(sourcesOf(old), sourcesOf(now)) {
 			enqueue(key)
 		} else if (hasLabel(now) || r.IsServer(now.Name)) && (nodeutil.IsReady(old) != nodeutil.IsReady(now) ||
 			!slices.Equal(old.Status.Addresses, now.Status.Addresses) || !slices.Equal(unavailablePorts(old), unavailablePorts(now))) {

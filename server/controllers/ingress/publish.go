@@ -18,11 +18,7 @@ import (
 	"skiff/server/reconcile"
 )
 
-// The label of the objects that the reconciler creates, and removes when they are no longer needed.
-const (
-	managedByLabel = "app.kubernetes.io/managed-by"
-	managedBy      = "ingress.skiff.io"
-)
+const managedByLabel, managedBy = ingressconfig.ManagedByLabel, ingressconfig.ManagedBy
 
 // Names of Secrets. The prefix is followed by a namespace.
 const (
@@ -47,7 +43,7 @@ func (r *reconciler) publish(ctx context.Context, out *translate.Output) error {
 		ensure(routesPrefix+namespace, config.Encode())
 	}
 	if len(out.Ports) > 0 {
-		config := ingressconfig.Config{TrustedProxies: r.TrustedProxies}
+		config := ingressconfig.Config{TrustedProxies: r.TrustedProxies, Nodes: r.nodeSources()}
 		for _, number := range slices.Sorted(maps.Keys(out.Ports)) {
 			config.Ports = append(config.Ports, out.Ports[number])
 		}

@@ -23,8 +23,9 @@ const key = "ingress"
 // reconciler translates all objects after each change.
 type reconciler struct {
 	Config
-	objects *objects
-	issuer  *certificates.Issuer
+	objects  *objects
+	policies *policies
+	issuer   *certificates.Issuer
 
 	ingressClasses, ingresses                                           cache.SharedIndexInformer
 	gatewayClasses, gateways, httpRoutes, grpcRoutes, tlsRoutes, grants cache.SharedIndexInformer
@@ -40,7 +41,7 @@ func newReconciler(cfg Config) *reconciler {
 	// These informers end with the leader's term, unlike the shared ones.
 	own := informers.New(cfg.Client, informers.Options{Transform: trimSecret})
 	r := &reconciler{
-		Config: cfg, objects: newObjects(cfg.Informers, own.Secrets().Informer()),
+		Config: cfg, objects: newObjects(cfg.Informers, own.Secrets().Informer()), policies: newPolicies(cfg),
 		ingressClasses: own.IngressClasses().Informer(), ingresses: own.Ingresses().Informer(),
 		gatewayClasses: informers.NewCustom[gatewayv1.GatewayClass](cfg.Dynamic, cfg.Definitions, gatewayv1.Resource("gatewayclasses")),
 		gateways:       informers.NewCustom[gatewayv1.Gateway](cfg.Dynamic, cfg.Definitions, gatewayv1.Resource("gateways")),
@@ -58,7 +59,7 @@ func newReconciler(cfg Config) *reconciler {
 func (r *reconciler) controllers() []reconcile.Controller {
 	translated := []cache.SharedIndexInformer{r.ingressClasses, r.ingresses, r.gatewayClasses, r.gateways, r.httpRoutes, r.grpcRoutes, r.tlsRoutes, r.grants}
 	c := reconcile.Controller{
-		Name: "ingress", Reconciler: r, Keys: []string{key}, OwnInformers: append(translated, r.objects.secrets),
+		Name: "ingress", Reconciler: r, Keys: []string{key}, Start: r.policies.run, OwnInformers: append(translated, r.objects.secrets),
 		Sources: append(r.objects.sources(), r.nodeSource(), r.sliceSource()),
 	}
 	for _, informer := range translated {
@@ -72,7 +73,12 @@ func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result,
 	if delay := r.throttle.delay(r.Clock.Now()); delay > 0 {
 		return reconcile.Result{RequeueAfter: delay}, nil
 	}
-	out := translate.Translate(r.input())
+	in, wait, err := r.input(ctx)
+	if err != nil || wait > 0 {
+		return reconcile.Result{RequeueAfter: wait}, err
+	}
+	out := translate.Translate(in)
+	r.restrictPorts(out)
 	before := r.previous
 	r.previous = out
 	requests := make(map[string]certificates.Request, len(out.Automatic))
@@ -81,7 +87,7 @@ func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result,
 	}
 	r.issuer.SetRequests(requests)
 	nodes := r.chooseNodes()
-	err := r.publish(ctx, out)
+	err = r.publish(ctx, out)
 	endpoints, servicesErr := r.ensureServices(ctx, out, nodes)
 	r.objects.finish()
 	r.report(append(out.Warnings, r.nodeWarnings(out, nodes, endpoints)...))
@@ -95,10 +101,11 @@ func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result,
 	return result, errors.Join(err, servicesErr)
 }
 
-func (r *reconciler) input() translate.Input {
-	in := translate.Input{Now: r.Clock.Now(), Objects: r.objects, LoadBalancers: r.LoadBalancers}
+// input returns how long to wait if policies are not known yet.
+func (r *reconciler) input(ctx context.Context) (in translate.Input, wait time.Duration, err error) {
+	in = translate.Input{Now: r.Clock.Now(), Objects: r.objects, LoadBalancers: r.LoadBalancers}
 	if r.Disabled {
-		return in
+		return in, 0, nil
 	}
 	in.IngressClasses, in.Ingresses = list[networkingv1.IngressClass](r.ingressClasses), list[networkingv1.Ingress](r.ingresses)
 	in.GatewayClasses, in.Gateways, in.ReferenceGrants = list[gatewayv1.GatewayClass](r.gatewayClasses), list[gatewayv1.Gateway](r.gateways), list[gatewayv1.ReferenceGrant](r.grants)
@@ -113,7 +120,10 @@ func (r *reconciler) input() translate.Input {
 	} else {
 		in.Previous = translate.Allocations{Owners: r.publishedOwners(), TargetPorts: r.publishedTargetPorts()}
 	}
-	return in
+	if len(in.Ingresses)+len(in.Gateways) > 0 {
+		in.Policies, wait, err = r.policies.list(ctx) // last, so that they are no older than the routes
+	}
+	return in, wait, err
 }
 
 func list[T any](informer cache.SharedIndexInformer) (objects []*T) {

@@ -48,7 +48,7 @@ func (r *reconciler) ensureServices(ctx context.Context, out *translate.Output, 
 	var errs []error
 	if len(out.Ports) > 0 {
 		svc := newService(ingressconfig.Namespace, ingressconfig.ServiceName, map[int32]uint16{translate.HTTPPort: translate.HTTPPort, translate.HTTPSPort: translate.HTTPSPort})
-		if r.LoadBalancers && len(out.Ingresses) > 0 {
+		if r.LoadBalancers && len(out.Ingresses) > 0 || len(sourceRanges(r.objects.Service(svc.Namespace, svc.Name))) > 0 {
 			makeLoadBalancer(svc)
 		}
 		wanted[reconcile.Key(svc)] = true
@@ -67,7 +67,7 @@ func (r *reconciler) ensureServices(ctx context.Context, out *translate.Output, 
 		}
 	}
 	for _, svc := range list[corev1.Service](r.Informers.Services().Informer()) {
-		if svc.Labels[managedByLabel] == managedBy && !wanted[reconcile.Key(svc)] && svc.DeletionTimestamp == nil {
+		if svc.Labels[managedByLabel] == managedBy && !wanted[reconcile.Key(svc)] && svc.DeletionTimestamp == nil && !r.keepsRanges(svc, out) {
 			errs = append(errs, reconcile.IgnoreNotFound(r.Client.CoreV1().Services(svc.Namespace).Delete(ctx, svc.Name, metav1.DeleteOptions{})))
 		}
 	}
@@ -77,6 +77,12 @@ func (r *reconciler) ensureServices(ctx context.Context, out *translate.Output, 
 		}
 	}
 	return e, errors.Join(errs...)
+}
+
+// keepsRanges reports whether an unused service has to stay. Otherwise the next Ingress, or a repaired Gateway, would be open to all.
+func (r *reconciler) keepsRanges(svc *corev1.Service, out *translate.Output) bool {
+	return !r.Disabled && len(sourceRanges(svc)) > 0 && (svc.Namespace == ingressconfig.Namespace && svc.Name == ingressconfig.ServiceName ||
+		slices.ContainsFunc(out.Gateways, func(g *translate.Gateway) bool { return g.HasLoadBalancer && metav1.IsControlledBy(svc, g.Object) }))
 }
 
 func targetPorts(g *translate.Gateway) []uint16 { return slices.Sorted(maps.Values(g.Ports)) }

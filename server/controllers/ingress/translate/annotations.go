@@ -2,7 +2,6 @@ package translate
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -23,100 +22,117 @@ type options struct {
 	route    ingressconfig.Route
 	protocol *ingressconfig.Protocol
 	appRoot  string
+	// closedHost is why all routes of its hosts are closed, or nil.
+	closedHost error
 
-	useRegexp, sslRedirect, passthrough, canary bool
+	useRegexp, sslRedirect, passthrough, canary, onlyHTTP bool
 }
 
-// annotations reads the annotations of one Ingress.
+// annotations reads the annotations of one Ingress. Reading one makes it implemented; foreign.txt decides about the rest.
 type annotations struct {
 	t *translator
 	object
-	// unread has the annotations with the prefix that have not been read, by their short names.
-	unread map[string]string
+	// keys has the keys of the annotations by the names that ingress-nginx has for them, and unread the keys that are left.
+	keys    map[string]string
+	unread  map[string]bool
+	verdict verdict
 	options
 }
 
-// Annotations of ingress controllers that are not supported or misspelled, and without which an application may be open to everyone.
-var (
-	controllerPrefix  = regexp.MustCompile(`^([a-z.]*ingress\.kubernetes\.io|nginx\.(org|com)|haproxy[a-z.-]*)/`)
-	protectingName    = regexp.MustCompile(`(^|[-.])(auth|jwt)(-|$)|(white|black|allow|deny)-?list|source-range|middlewares`)
-	protectingSnippet = regexp.MustCompile(`\b(deny|internal|auth_\w+|return\s+40[13])\b`)
-)
-
-// refuseUnknownProtections is called after all supported annotations have been read.
-func (a *annotations) refuseUnknownProtections() {
-	for _, key := range slices.Sorted(maps.Keys(a.GetAnnotations())) {
-		_, name, _ := strings.Cut(key, "/")
-		value := a.GetAnnotations()[key]
-		if _, unread := a.unread[name]; !controllerPrefix.MatchString(key) || strings.HasPrefix(key, annotationPrefix) && !unread || slices.Contains([]string{"", "off", "false"}, value) {
-			continue
-		}
-		if protectingName.MatchString(name) || strings.Contains(name, "snippet") && protectingSnippet.MatchString(value) {
-			a.text(name)
-			a.refuse(fmt.Errorf("the annotation %s is not supported", key))
-		}
-	}
-}
-
 // ownAnnotations are those of Ingresses and Gateways with Skiff's prefix.
-var ownAnnotations = []string{AllowedNamespacesAnnotation, AutomaticCertificatesAnnotation}
+var ownAnnotations = []string{AllowedNamespacesAnnotation, AutomaticCertificatesAnnotation, ServeWithoutAnnotation}
 
 // checkOwnAnnotations warns of misspelled ones.
 func (t *translator) checkOwnAnnotations(o object) {
 	for _, key := range slices.Sorted(maps.Keys(o.GetAnnotations())) {
 		if strings.HasPrefix(key, "skiff.io/") && !slices.Contains(ownAnnotations, key) {
-			t.warn(o, "UnsupportedAnnotation", "The annotation %s has no effect; Skiff knows %s", key, strings.Join(ownAnnotations, " and "))
+			t.warn(o, "UnsupportedAnnotation", "The annotation %s has no effect; Skiff knows %s", key, strings.Join(ownAnnotations, ", "))
 		}
 	}
 }
 
 func (t *translator) parseAnnotations(o object) options {
-	a := &annotations{t: t, object: o, unread: map[string]string{}}
-	for key, value := range o.GetAnnotations() {
-		if name, ok := strings.CutPrefix(key, annotationPrefix); ok {
-			a.unread[name] = strings.TrimSpace(value)
-		}
+	a := &annotations{t: t, object: o, keys: map[string]string{}, unread: map[string]bool{}}
+	a.findKeys()
+	if a.canary = read(a, "canary", false, parseBool); a.canary {
+		return a.options
 	}
-	a.canary = read(a, "canary", false, parseBool)
 	a.readRedirects()
 	a.readRewrites()
 	a.readBackend()
 	a.readCORS()
 	a.readAccess()
 	a.readAuth()
-	a.refuseUnknownProtections()
-	t.checkOwnAnnotations(o)
-	if len(a.unread) > 0 && !a.canary {
-		t.warn(o, "UnsupportedAnnotation", "These annotations have no effect: %s%s", annotationPrefix, strings.Join(slices.Sorted(maps.Keys(a.unread)), ", "))
+	a.readSnippet("server-snippet")
+	a.readSnippet("configuration-snippet")
+	rest := judge(o, slices.Sorted(maps.Keys(a.unread)))
+	for _, err := range slices.Concat(a.verdict.closed, rest.closed) {
+		a.route.Error = cmp.Or(a.route.Error, t.close(o, err))
 	}
+	a.closedHost, a.onlyHTTP = cmp.Or(a.verdict.closedHost, rest.closedHost), rest.onlyHTTP
+	a.route.RedirectToHTTPS = a.route.RedirectToHTTPS || rest.onlyHTTPS
+	a.passthrough = a.passthrough && !rest.onlyHTTP
+	t.checkOwnAnnotations(o)
+	t.warnIgnored(o, slices.Concat(a.verdict.ignored, rest.ignored))
 	return a.options
 }
 
-// text returns an annotation, "" if it is missing.
-func (a *annotations) text(name string) string {
-	defer delete(a.unread, name)
-	return a.unread[name]
+// findKeys prefers the keys of ingress-nginx to their aliases. An alias that says something else stays unread.
+func (a *annotations) findKeys() {
+	all := a.GetAnnotations()
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		if c, _ := controllerOf(key); c != nil {
+			a.unread[key] = true
+		}
+		if name, ok := strings.CutPrefix(key, annotationPrefix); ok && strings.TrimSpace(all[key]) != "" {
+			a.keys[name] = key
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(a.unread)) {
+		c, name := controllerOf(key)
+		if name = c.aliases[name]; name != "" && a.keys[name] == "" && strings.TrimSpace(all[key]) != "" {
+			a.keys[name] = key
+		} else if name != "" && all[a.keys[name]] == all[key] {
+			delete(a.unread, key)
+		}
+	}
 }
 
-// read returns the value of an annotation, or the default if it is missing or invalid.
+// peek returns an annotation, "" if it is missing.
+func (a *annotations) peek(name string) string {
+	return strings.TrimSpace(a.GetAnnotations()[a.keys[name]])
+}
+
+// text is like peek, for an annotation that is implemented.
+func (a *annotations) text(name string) string {
+	delete(a.unread, a.keys[name])
+	return a.peek(name)
+}
+
+// read returns the value of an annotation, or the default if it is missing or invalid. An invalid one closes the routes, unless
+// it is harmless to do without it.
 func read[T any](a *annotations, name string, fallback T, parse func(string) (T, error)) T {
 	text := a.text(name)
 	if text == "" {
 		return fallback
 	}
 	value, err := parse(text)
-	if err != nil {
-		a.t.warn(a.object, "InvalidAnnotation", "Ignoring the annotation %s: %q %v", annotationPrefix+name, text, err)
-		return fallback
+	if err == nil {
+		return value
 	}
-	return value
+	if slices.ContainsFunc(tuning, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
+		a.t.warn(a.object, "InvalidAnnotation", "Ignoring the annotation %s: %q %v", a.keys[name], text, err)
+	} else {
+		a.refuse(name, "has a value that "+err.Error())
+	}
+	return fallback
 }
 
-// refuse makes all routes respond with an error, because they cannot be protected as the annotations ask.
-func (a *annotations) refuse(err error) {
-	a.t.warn(a.object, "Unprotected", "Requests get the status 503, because %v", err)
-	a.route.Error = errorOf(http.StatusServiceUnavailable, errors.New("its access control cannot be applied; its events say why"))
-}
+// tuning has the beginnings of the names for which the default is no less safe than any other value.
+var tuning = []string{"proxy-connect-timeout", "proxy-read-timeout", "proxy-send-timeout", "session-cookie-", "cors-max-age"}
+
+// refuse closes all routes, because an annotation cannot be applied. why follows its key in a sentence.
+func (a *annotations) refuse(name, why string) { a.verdict.close(a.object, a.keys[name], why, false) }
 
 func (a *annotations) readRedirects() {
 	a.sslRedirect = read(a, "ssl-redirect", true, parseBool)
@@ -158,13 +174,7 @@ func (a *annotations) readBackend() {
 	timeouts := &a.route.Timeouts
 	timeouts.Connect, timeouts.Read = read(a, "proxy-connect-timeout", 0, parseSeconds), read(a, "proxy-read-timeout", 0, parseSeconds)
 	timeouts.Response = max(cmp.Or(timeouts.Read, defaultResponseTimeout), read(a, "proxy-send-timeout", 0, parseSeconds))
-	// Bodies are never buffered, which is what people turn off with these.
-	for _, name := range []string{"proxy-buffering", "proxy-request-buffering"} {
-		if a.unread[name] == "off" {
-			a.text(name)
-		}
-	}
-	if a.unread["affinity"] == "cookie" {
+	if a.peek("affinity") == "cookie" {
 		a.text("affinity")
 		lifetime := read(a, "session-cookie-max-age", read(a, "session-cookie-expires", 0, parseSeconds), parseSeconds)
 		a.route.Affinity = &ingressconfig.Affinity{Cookie: read(a, "session-cookie-name", "INGRESSCOOKIE", parseToken), MaxAge: int(lifetime.Seconds())}
@@ -192,36 +202,36 @@ func (a *annotations) readCORS() {
 }
 
 func (a *annotations) readAccess() {
-	allowed, err := parseRanges(a.text("allowlist-source-range") + "," + a.text("whitelist-source-range"))
-	denied, deniedErr := parseRanges(a.text("denylist-source-range"))
-	if err = cmp.Or(err, deniedErr); err != nil {
-		a.refuse(fmt.Errorf("a source range is invalid: %w", err))
+	allowed, old := read(a, "allowlist-source-range", nil, parseRanges), read(a, "whitelist-source-range", nil, parseRanges)
+	if allowed == nil {
+		allowed = old
+	} else if old != nil && !slices.Equal(allowed, old) {
+		a.refuse("whitelist-source-range", "differs from allowlist-source-range")
 	}
-	a.route.Access = ingressconfig.Access{Allowed: allowed, Denied: denied}
+	a.route.Access = ingressconfig.Access{Allowed: allowed, Denied: read(a, "denylist-source-range", nil, parseRanges)}
 }
 
 func (a *annotations) readAuth() {
 	kind, name, format := a.text("auth-type"), a.text("auth-secret"), cmp.Or(a.text("auth-secret-type"), "auth-file")
 	realm := read(a, "auth-realm", "Authentication required", parseHeaderValue)
-	if kind == "" && name == "" {
-		return
+	switch {
+	case kind == "" && name == "":
+	case kind == "":
+		a.refuse("auth-secret", "needs an auth-type")
+	case kind != "basic":
+		a.refuse("auth-type", "is only supported with the value basic")
+	case name == "":
+		a.refuse("auth-type", "needs an auth-secret")
+	case format != "auth-file":
+		a.refuse("auth-secret-type", "is only supported with the value auth-file")
+	default:
+		secret := a.t.Objects.Secret(a.GetNamespace(), strings.TrimPrefix(name, a.GetNamespace()+"/"))
+		if secret == nil {
+			a.refuse("auth-secret", "names a Secret that does not exist in this namespace")
+		} else if err := checkPasswords(string(secret.Data[PasswordsKey])); err != nil {
+			a.refuse("auth-secret", fmt.Sprintf("names a Secret whose key %s is not usable: %v", PasswordsKey, err))
+		} else {
+			a.route.BasicAuth = &ingressconfig.BasicAuth{Realm: realm, Users: string(secret.Data[PasswordsKey])}
+		}
 	}
-	if kind == "" {
-		a.refuse(errors.New("there is an auth-secret, but no auth-type"))
-		return
-	}
-	if kind != "basic" || format != "auth-file" {
-		a.refuse(errors.New("only the auth-type basic and the auth-secret-type auth-file are supported"))
-		return
-	}
-	secret := a.t.Objects.Secret(a.GetNamespace(), strings.TrimPrefix(name, a.GetNamespace()+"/"))
-	if secret == nil {
-		a.refuse(fmt.Errorf("the auth-secret %q does not exist in this namespace", name))
-		return
-	}
-	if err := checkPasswords(string(secret.Data[PasswordsKey])); err != nil {
-		a.refuse(fmt.Errorf("the key %s of the Secret %s is not usable: %w", PasswordsKey, secret.Name, err))
-		return
-	}
-	a.route.BasicAuth = &ingressconfig.BasicAuth{Realm: realm, Users: string(secret.Data[PasswordsKey])}
 }

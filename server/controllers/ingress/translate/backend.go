@@ -38,6 +38,15 @@ func (t *translator) backend(namespace, name, portName string, portNumber int32)
 	return ingressconfig.Backend{Namespace: namespace, Service: name, Port: port.Name, Protocol: appProtocols[ptr.Deref(port.AppProtocol, "")], Weight: 1}, nil
 }
 
+// checkBackend returns why an annotation or a policy of its service closes a backend, or nil.
+func (t *translator) checkBackend(b ingressconfig.Backend) error {
+	svc := t.Objects.Service(b.Namespace, b.Service)
+	if svc == nil {
+		return fmt.Errorf("the service %s/%s has just been deleted", b.Namespace, b.Service)
+	}
+	return t.check(object{svc, "v1", "Service"}, b.Namespace, b.Port)
+}
+
 func errorOf(status int, err error) *ingressconfig.Error {
 	return &ingressconfig.Error{Status: status, Message: truncate(err.Error())}
 }

@@ -30,7 +30,8 @@ type Gateway struct {
 	// Ports has the ports of the nodes by those of the usable listeners.
 	Ports map[int32]uint16
 
-	t *translator
+	t     *translator
+	class object
 	// invalid is why it is not accepted.
 	invalid   *Problem
 	listeners []*listener
@@ -45,12 +46,12 @@ func (g *Gateway) Reference() corev1.ObjectReference { return g.object().referen
 func (t *translator) acceptGateways() {
 	classes := t.acceptClasses()
 	for _, from := range oldestFirst(t.Gateways) {
-		invalidClass, ours := classes[from.Spec.GatewayClassName]
+		class, ours := classes[from.Spec.GatewayClassName]
 		if !ours {
 			continue
 		}
-		g := &Gateway{Object: from, HasLoadBalancer: t.LoadBalancers, Ports: map[int32]uint16{}, t: t}
-		g.invalid = cmp.Or(invalidClass, g.checkSpec())
+		g := &Gateway{Object: from, HasLoadBalancer: t.LoadBalancers, Ports: map[int32]uint16{}, t: t, class: class.object}
+		g.invalid = cmp.Or(class.invalid, g.checkSpec())
 		for i := range from.Spec.Listeners {
 			g.listeners = append(g.listeners, t.newListener(g, &from.Spec.Listeners[i]))
 		}
@@ -73,7 +74,7 @@ func (g *Gateway) checkSpec() *Problem {
 		return problem(gatewayv1.GatewayReasonInvalidParameters, "Skiff has no parameters: remove spec.infrastructure.parametersRef")
 	}
 	if spec.TLS != nil && (spec.TLS.Frontend != nil || spec.TLS.Backend != nil) {
-		return problem(gatewayv1.GatewayReasonInvalid, "Client certificates (spec.tls) are not supported")
+		return problem(gatewayv1.GatewayReasonInvalid, "Client certificates are not supported; to serve without them, remove spec.tls")
 	}
 	for _, a := range spec.Addresses {
 		ip, err := netip.ParseAddr(a.Value)
@@ -129,6 +130,9 @@ func (t *translator) targetPort(p GatewayPort) uint16 {
 // addGateway adds the hosts of the listeners, after the routes have been added.
 func (t *translator) addGateway(g *Gateway) {
 	t.checkOwnAnnotations(g.object())
+	if g.invalid != nil {
+		t.warn(g.object(), g.invalid.Reason, "%s", g.invalid.Message)
+	}
 	d := t.newDraft(g.Object.Namespace)
 	for _, l := range g.listeners {
 		if !l.isUsable() {
@@ -172,7 +176,11 @@ func (g *Gateway) Status(addresses []string, unreachable *Problem) gatewayv1.Gat
 	if g.invalid != nil || len(g.Ports) == 0 {
 		addresses, unreachable = nil, problem(gatewayv1.GatewayReasonInvalid, "The Gateway has no valid listener, or is not accepted")
 	}
-	status.Conditions = t.conditions(g.Object, old.Conditions, accepted, condition(gatewayv1.GatewayConditionProgrammed, unreachable))
+	unprogrammed := unreachable
+	if i := slices.IndexFunc(g.listeners, func(l *listener) bool { return l.closed != nil }); i >= 0 && unreachable == nil {
+		unprogrammed = unprotected(g.listeners[i].closed)
+	}
+	status.Conditions = t.conditions(g.Object, old.Conditions, accepted, condition(gatewayv1.GatewayConditionProgrammed, unprogrammed))
 	for _, a := range addresses[:min(len(addresses), maxAddresses)] {
 		kind := gatewayv1.IPAddressType
 		if _, err := netip.ParseAddr(a); err != nil {

@@ -27,9 +27,15 @@ type Class struct {
 	Status gatewayv1.GatewayClassStatus
 }
 
-// acceptClasses returns the names of the classes of the built-in proxy, and for each one why it is not accepted.
-func (t *translator) acceptClasses() map[gatewayv1.ObjectName]*Problem {
-	classes := map[gatewayv1.ObjectName]*Problem{}
+type gatewayClass struct {
+	object
+	// invalid is why it is not accepted.
+	invalid *Problem
+}
+
+// acceptClasses returns the classes of the built-in proxy by name.
+func (t *translator) acceptClasses() map[gatewayv1.ObjectName]gatewayClass {
+	classes := map[gatewayv1.ObjectName]gatewayClass{}
 	for _, c := range t.GatewayClasses {
 		if c.Spec.ControllerName != GatewayController {
 			continue
@@ -42,7 +48,7 @@ func (t *translator) acceptClasses() map[gatewayv1.ObjectName]*Problem {
 		for _, name := range features {
 			status.SupportedFeatures = append(status.SupportedFeatures, gatewayv1.SupportedFeature{Name: name})
 		}
-		classes[gatewayv1.ObjectName(c.Name)], t.out.Classes = invalid, append(t.out.Classes, Class{c, status})
+		classes[gatewayv1.ObjectName(c.Name)], t.out.Classes = gatewayClass{object{c, c.APIVersion, "GatewayClass"}, invalid}, append(t.out.Classes, Class{c, status})
 	}
 	return classes
 }

@@ -12,7 +12,7 @@ import (
 
 // grpcRule translates a rule like one of an HTTPRoute, because a call is a request for /SERVICE/METHOD over HTTP/2.
 func (c *ruleContext) grpcRule(from gatewayv1.GRPCRouteRule) ingressconfig.Route {
-	like := gatewayv1.HTTPRouteRule{Filters: convertAll(from.Filters, httpFilter), SessionPersistence: from.SessionPersistence}
+	like := gatewayv1.HTTPRouteRule{Name: from.Name, Filters: convertAll(from.Filters, httpFilter), SessionPersistence: from.SessionPersistence}
 	for _, ref := range from.BackendRefs {
 		like.BackendRefs = append(like.BackendRefs, gatewayv1.HTTPBackendRef{BackendRef: ref.BackendRef, Filters: convertAll(ref.Filters, httpFilter)})
 	}
@@ -34,7 +34,7 @@ func (c *ruleContext) grpcRule(from gatewayv1.GRPCRouteRule) ingressconfig.Route
 
 func httpFilter(f gatewayv1.GRPCRouteFilter) gatewayv1.HTTPRouteFilter {
 	return gatewayv1.HTTPRouteFilter{
-		Type: gatewayv1.HTTPRouteFilterType(f.Type), RequestMirror: f.RequestMirror,
+		Type: gatewayv1.HTTPRouteFilterType(f.Type), RequestMirror: f.RequestMirror, ExtensionRef: f.ExtensionRef,
 		RequestHeaderModifier: f.RequestHeaderModifier, ResponseHeaderModifier: f.ResponseHeaderModifier,
 	}
 }

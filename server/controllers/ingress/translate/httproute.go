@@ -18,7 +18,7 @@ import (
 )
 
 func (c *ruleContext) httpRule(from gatewayv1.HTTPRouteRule) ingressconfig.Route {
-	r := &ingressconfig.Route{}
+	r := c.newRule(from.Name)
 	if len(from.Matches) == 0 {
 		from.Matches = []gatewayv1.HTTPRouteMatch{{}}
 	}
@@ -88,14 +88,17 @@ func addCondition(list []ingressconfig.Condition, c ingressconfig.Condition) []i
 	return append(list, c)
 }
 
-// addMatch rejects the rule if a regular expression is invalid.
+// addMatch rejects the rule if a regular expression is invalid. The paths that it may have meant do not go to another rule.
 func (c *ruleContext) addMatch(r *ingressconfig.Route, m ingressconfig.Match) {
-	for _, condition := range slices.Concat([]ingressconfig.Condition{m.Path}, m.Headers, m.Query) {
+	for i, condition := range slices.Concat([]ingressconfig.Condition{m.Path}, m.Headers, m.Query) {
 		if condition.Type != ingressconfig.Regexp {
 			continue
 		}
 		if _, err := regexpSize(condition.Value); err != nil {
-			c.reject(r, err)
+			if c.reject(r, err); i == 0 {
+				m.Path = literalPrefix(strings.TrimLeft(strings.TrimPrefix(condition.Value, "^(?:"), "^"), m.Rank).Path
+				continue
+			}
 			return
 		}
 	}
@@ -149,14 +152,20 @@ func pathRewrite(from *gatewayv1.HTTPPathModifier) *ingressconfig.PathRewrite {
 // framingHeaders would let a route desynchronize connections, which it shares with other routes.
 var framingHeaders = []string{"Connection", "Content-Length", "Transfer-Encoding", "Upgrade", "Trailer", "Te", "Host"}
 
+func mayChange(c ingressconfig.HeaderChange) bool {
+	return !slices.Contains(framingHeaders, http.CanonicalHeaderKey(c.Name)) && httpguts.ValidHeaderFieldValue(c.Add)
+}
+
 // addHeaderFilter returns an error for any other filter.
 func addHeaderFilter(to *ingressconfig.Headers, f gatewayv1.HTTPRouteFilter) error {
 	from, changes := f.RequestHeaderModifier, &to.RequestHeaders
 	if from == nil {
 		from, changes = f.ResponseHeaderModifier, &to.ResponseHeaders
 	}
-	if from == nil {
-		return fmt.Errorf("the filter %s is not supported", f.Type)
+	if ref := f.ExtensionRef; ref != nil {
+		return fmt.Errorf("the filter %s %s is not supported; to serve without it, remove the filter", ref.Kind, ref.Name)
+	} else if from == nil {
+		return fmt.Errorf("the filter %s is not supported; to serve without it, remove the filter", f.Type)
 	}
 	var list []ingressconfig.HeaderChange
 	for _, name := range from.Remove {
@@ -166,7 +175,7 @@ func addHeaderFilter(to *ingressconfig.Headers, f gatewayv1.HTTPRouteFilter) err
 		list = append(list, ingressconfig.HeaderChange{Name: string(h.Name), Remove: i < len(from.Set), Add: strings.TrimSpace(h.Value)})
 	}
 	for _, c := range list {
-		if slices.Contains(framingHeaders, http.CanonicalHeaderKey(c.Name)) || !httpguts.ValidHeaderFieldValue(c.Add) {
+		if !mayChange(c) {
 			return fmt.Errorf("the header %s cannot be changed like this", c.Name)
 		}
 	}

@@ -1,7 +1,10 @@
 package translate
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -21,15 +24,15 @@ func ingressObject(ing *networkingv1.Ingress) object {
 
 // selectIngresses finds those of the built-in proxy. It has those without a class if it has the newest default class.
 func (t *translator) selectIngresses() {
-	ours := map[string]bool{}
+	t.ingressClasses = map[string]*networkingv1.IngressClass{}
 	for _, c := range oldestFirst(t.IngressClasses) {
-		ours[c.Name] = c.Spec.Controller == IngressController
+		t.ingressClasses[c.Name] = c
 		if c.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true" {
-			ours[""] = ours[c.Name]
+			t.ingressClasses[""] = c
 		}
 	}
 	for _, ing := range oldestFirst(t.Ingresses) {
-		if ours[ptr.Deref(ing.Spec.IngressClassName, ing.Annotations[legacyClassAnnotation])] {
+		if c := t.classOf(ing); c != nil && c.Spec.Controller == IngressController {
 			t.out.Ingresses = append(t.out.Ingresses, ing)
 		}
 	}
@@ -37,6 +40,20 @@ func (t *translator) selectIngresses() {
 		t.out.Ports[HTTPPort] = ingressconfig.Port{Number: HTTPPort, Public: HTTPPort}
 		t.out.Ports[HTTPSPort] = ingressconfig.Port{Number: HTTPSPort, Public: HTTPSPort, TLS: true}
 	}
+}
+
+func (t *translator) classOf(ing *networkingv1.Ingress) *networkingv1.IngressClass {
+	return t.ingressClasses[ptr.Deref(ing.Spec.IngressClassName, ing.Annotations[legacyClassAnnotation])]
+}
+
+// checkIngress returns why its class or a policy closes an Ingress, or nil.
+func (t *translator) checkIngress(ing *networkingv1.Ingress) (err error) {
+	c := t.classOf(ing)
+	class := object{c, networkingv1.SchemeGroupVersion.String(), "IngressClass"}
+	if c.Spec.Parameters != nil {
+		err = closure(class, "parameters", "the parameters of the class are not supported")
+	}
+	return cmp.Or(err, t.check(class, ing.Namespace, ""), t.checkPolicies(ingressObject(ing), ing.Namespace, ""))
 }
 
 // hostsOf returns the sorted hosts of an Ingress's rules and TLS entries.
@@ -63,8 +80,9 @@ func ruleHosts(ing *networkingv1.Ingress) (hosts []string) {
 
 // hostPath is what only one Ingress can have. The default backend has no path.
 type hostPath struct {
-	host string
-	path ingressconfig.Condition
+	host     string
+	path     ingressconfig.Condition
+	onlyHTTP bool
 }
 
 // ingress is the state of the translation of one Ingress.
@@ -86,6 +104,7 @@ func (t *translator) addIngress(from *networkingv1.Ingress) {
 		t.warn(i.object, "UnsupportedAnnotation", "Ignoring this Ingress, because canaries are not supported: use an HTTPRoute with weights")
 		return
 	}
+	i.options.route.Error = cmp.Or(i.options.route.Error, t.close(i.object, t.checkIngress(from)))
 	for _, host := range hostsOf(from) {
 		i.usable[host] = t.mayUse(i.object, host, from.Namespace)
 	}
@@ -108,7 +127,30 @@ func (t *translator) addIngress(from *networkingv1.Ingress) {
 		for _, p := range i.claimed {
 			delete(t.paths, p)
 		}
+		if i.isProtected() {
+			i.options.closedHost = notAdded(i.object, err)
+		}
 	}
+	for host := range i.usable {
+		t.closeHost(from.Namespace, host, i.options.closedHost, HTTPPort, HTTPSPort)
+	}
+}
+
+// isProtected reports whether other routes must not get the requests that are meant for the Ingress.
+func (i *ingress) isProtected() bool {
+	r := &i.options.route
+	return r.Error != nil || r.BasicAuth != nil || r.Access.Restricts()
+}
+
+// add adds a route. Over HTTPS, one that is only for HTTP responds with an error, so that no broader route gets its requests.
+// It gives way to a twin for HTTPS, which users of Traefik often have.
+func (i *ingress) add(r ingressconfig.Route) {
+	if i.options.onlyHTTP {
+		secure := ingressconfig.Route{Source: r.Source, Created: math.MaxInt64, Bindings: r.Bindings[1:], Matches: r.Matches}
+		secure.Error, r.Bindings = errorOf(http.StatusNotFound, errors.New("it is only served over HTTP")), r.Bindings[:1]
+		i.draft.addRoute(secure)
+	}
+	i.draft.addRoute(r)
 }
 
 // addTLS gives each host of an entry the certificate in the Secret if that fits, and otherwise an automatic one.
@@ -176,14 +218,19 @@ func (i *ingress) addPath(host string, path networkingv1.HTTPIngressPath) {
 		if _, err := regexpSize(m.Path.Value); err != nil {
 			// Its requests must not go to a route with less protection.
 			i.warn(i.object, "InvalidPath", "The path %s responds with an error: %v", value, err)
-			r.Matches[0].Path = ingressconfig.Condition{Type: ingressconfig.StringPrefix, Value: value[:strings.IndexAny(value+"(", `\.+*?()|[]{}^$`)]}
-			r.Matches[0].Rank, r.Error = len(r.Matches[0].Path.Value), errorOf(http.StatusServiceUnavailable, errors.New("a path is not a valid regular expression"))
+			r.Matches[0], r.Error = literalPrefix(value, m.Rank), errorOf(http.StatusServiceUnavailable, errors.New("a path is not a valid regular expression"))
+		}
+	} else if i.isProtected() && m.Path.Type != ingressconfig.Exact && (strings.ContainsAny(value, `*?([{|^$\`) || strings.HasPrefix(value, "/~/") || strings.Contains(value, ".+")) {
+		// Other controllers take this for a pattern, and so does ingress-nginx if any Ingress of the host has use-regex.
+		why := fmt.Errorf("the protected path %s looks like a pattern: write it as a regular expression, and set %suse-regex", value, annotationPrefix)
+		if r.Matches[0] = literalPrefix(value, m.Rank); r.Error == nil {
+			r.Error = i.close(i.object, why)
 		}
 	}
-	if !i.claim(hostPath{host, m.Path}, "the path "+host+value) {
+	if !i.claim(hostPath{host: host, path: m.Path}, "the path "+host+value) {
 		return
 	}
-	i.draft.addRoute(r)
+	i.add(r)
 	if b := (ingressconfig.Binding{Port: HTTPSPort, Host: host}); i.options.passthrough && value == "/" && i.mayPassThrough(b) {
 		i.draft.addHost(ingressconfig.Host{Binding: b, Stream: &ingressconfig.Stream{Source: i.source(), Backends: r.Backends, Access: r.Access}})
 	}
@@ -206,22 +253,23 @@ func prefixMatch(path string) ingressconfig.Match {
 
 // addDefaults adds the routes of a host that are not paths.
 func (i *ingress) addDefaults(host string) {
-	if root := (ingressconfig.Condition{Type: ingressconfig.Exact, Value: "/"}); i.options.appRoot != "" && i.claim(hostPath{host, root}, "app-root for "+host+"/") {
+	if root := (ingressconfig.Condition{Type: ingressconfig.Exact, Value: "/"}); i.options.appRoot != "" && i.claim(hostPath{host: host, path: root}, "app-root for "+host+"/") {
 		r := i.route(host, ingressconfig.Match{Path: root, Rank: 1}, nil)
 		r.Redirect = &ingressconfig.Redirect{Status: http.StatusFound, Location: i.options.appRoot}
-		i.draft.addRoute(r)
+		i.add(r)
 	}
 	if i.spec.DefaultBackend != nil && i.claim(hostPath{host: host}, "the default backend for "+host+"/") {
 		m := prefixMatch("/")
 		m.Rank = 0
 		r := i.route(host, m, i.spec.DefaultBackend)
 		r.Rewrite.Path = nil
-		i.draft.addRoute(r)
+		i.add(r)
 	}
 }
 
 // claim reports whether the Ingress is the first one with a path.
 func (i *ingress) claim(p hostPath, what string) bool {
+	p.onlyHTTP = i.options.onlyHTTP
 	if first, taken := i.paths[p]; taken {
 		i.warn(i.object, "PathConflict", "Ignoring %s, because the %s has it already", what, first)
 		return false
@@ -237,7 +285,7 @@ func (i *ingress) route(host string, m ingressconfig.Match, backend *networkingv
 	r.Bindings = []ingressconfig.Binding{{Port: HTTPPort, Host: host}, {Port: HTTPSPort, Host: host}}
 	_, parent, _ := strings.Cut(host, ".")
 	secured := i.secured[host] || i.secured["*."+parent] || i.options.passthrough
-	r.RedirectToHTTPS = r.RedirectToHTTPS || i.options.sslRedirect && secured
+	r.RedirectToHTTPS = r.RedirectToHTTPS || i.options.sslRedirect && secured && !i.options.onlyHTTP
 	if backend != nil && r.Redirect == nil {
 		r.Backends = []ingressconfig.Backend{i.backendOf(backend)}
 	}
@@ -253,6 +301,7 @@ func (i *ingress) backendOf(from *networkingv1.IngressBackend) ingressconfig.Bac
 		i.warn(i.object, "BackendNotFound", "Requests get the status 503, because %v", err)
 		return ingressconfig.Backend{Weight: 1, Error: errorOf(http.StatusServiceUnavailable, err)}
 	}
+	b.Error = i.close(i.object, i.checkBackend(b))
 	b.Protocol = ptr.Deref(i.options.protocol, b.Protocol)
 	return b
 }

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
@@ -31,6 +33,8 @@ type listener struct {
 	// invalid is why it is not accepted, and conflicted that the reason is another listener. unresolved is why a reference is invalid.
 	invalid, unresolved *Problem
 	conflicted          bool
+	// closed is why its routes respond with an error. It stays usable, so that no other listener gets their requests.
+	closed error
 
 	// attached counts its routes. streamHosts are the hosts of those that terminate TLS.
 	attached    int32
@@ -50,10 +54,26 @@ func (t *translator) newListener(g *Gateway, spec *gatewayv1.Listener) *listener
 		l.invalid = problem(gatewayv1.ListenerReasonUnsupportedProtocol, "Only HTTP, HTTPS and TLS are supported: use a service of the type LoadBalancer for other protocols")
 	}
 	l.selectKinds()
+	l.closed = t.checkListener(l)
+	t.close(g.object(), l.closed)
 	if l.terminates() {
 		l.unresolved = cmp.Or(t.resolveCertificates(l), l.unresolved)
 	}
 	return l
+}
+
+// checkListener returns why a listener is closed, or nil.
+func (t *translator) checkListener(l *listener) error {
+	g, o := l.gateway, l.gateway.object()
+	errs := []error{t.check(o, o.GetNamespace(), string(l.spec.Name)), t.check(g.class, o.GetNamespace(), "")}
+	for _, option := range slices.Sorted(maps.Keys(ptr.Deref(l.spec.TLS, gatewayv1.ListenerTLSConfig{}).Options)) {
+		errs = append(errs, closure(o, string(option), fmt.Sprintf("the TLS option %s is not supported", option)))
+	}
+	const ranges = corev1.AnnotationLoadBalancerSourceRangesKey
+	if ptr.Deref(g.Object.Spec.Infrastructure, gatewayv1.GatewayInfrastructure{}).Annotations[ranges] != "" && !g.HasLoadBalancer {
+		errs = append(errs, closure(o, ranges, "the source ranges in spec.infrastructure need a Gateway with an address of its own"))
+	}
+	return cmp.Or(errs...)
 }
 
 func (l *listener) selectKinds() {
@@ -196,6 +216,8 @@ func (l *listener) conditions(unreachable *Problem) []metav1.Condition {
 	var unprogrammed *Problem
 	if !l.isUsable() {
 		unprogrammed = problem(gatewayv1.ListenerReasonInvalid, cmp.Or(l.invalid, l.gateway.invalid, l.unresolved).Message)
+	} else if l.closed != nil {
+		unprogrammed = unprotected(l.closed)
 	} else if unreachable != nil {
 		unprogrammed = problem(gatewayv1.ListenerReasonPending, unreachable.Message)
 	}

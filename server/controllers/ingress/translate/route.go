@@ -26,6 +26,7 @@ type Route struct {
 	// rules translates the rules. They have no bindings yet.
 	rules   func(*ruleContext) []ingressconfig.Route
 	parents []*parent
+	context *ruleContext
 }
 
 // GroupVersionKind returns the route's kind.
@@ -126,23 +127,27 @@ func (t *translator) addRoute(r *Route) {
 		return
 	}
 	c := &ruleContext{translator: t, route: r.object}
+	r.context = c
+	t.checkOwnAnnotations(r.object)
 	rules, d := r.rules(c), t.newDraft(r.GetNamespace())
 	var rejected *Problem
 	if c.invalidRules > 0 && c.invalidRules == len(rules) {
 		rejected = c.invalid // its requests still get errors, as the API requires
 	}
+	closed := t.closedBindings(r)
 	if r.kind == "TLSRoute" {
-		t.addStreams(r, rules, d)
+		t.addStreams(r, rules, closed, d)
 	} else {
-		var bindings []ingressconfig.Binding
-		t.eachBinding(r, func(_ *listener, b ingressconfig.Binding) bool { bindings = append(bindings, b); return true })
-		for _, rule := range rules {
-			rule.Source, rule.Created, rule.Bindings = r.source(), r.GetCreationTimestamp().Unix(), bindings
-			d.addRoute(rule)
-		}
+		t.addRules(r, rules, closed, d)
 	}
 	if err := t.commit(r.GetNamespace(), d); err != nil {
-		rejected = problem("LimitExceeded", sentence(err))
+		if rejected = problem("LimitExceeded", sentence(err)); c.invalid != nil || len(closed) > 0 {
+			why := notAdded(r.object, err)
+			t.eachBinding(r, func(_ *listener, b ingressconfig.Binding) bool {
+				t.closeHost(r.GetNamespace(), b.Host, why, b.Port)
+				return true
+			})
+		}
 	}
 	counted := map[*listener]bool{}
 	for _, p := range r.parents {
@@ -154,6 +159,46 @@ func (t *translator) addRoute(r *Route) {
 				a.listener.attached++
 			}
 		}
+	}
+}
+
+// closedBindings returns the errors for the bindings at which a route has a closed listener, and notes that for its status.
+func (t *translator) closedBindings(r *Route) map[ingressconfig.Binding]*ingressconfig.Error {
+	closed := map[ingressconfig.Binding]*ingressconfig.Error{}
+	var first *ingressconfig.Error
+	for _, p := range r.parents {
+		isOpen := slices.ContainsFunc(p.attachments, func(a attachment) bool { return a.listener.closed == nil })
+		for _, a := range p.attachments {
+			if l := a.listener; l.isUsable() && l.closed != nil {
+				if first = cmp.Or(first, t.close(r.object, l.closed)); isOpen {
+					r.context.invalid = cmp.Or(r.context.invalid, unprotected(l.closed))
+				} else {
+					p.rejected = unprotected(l.closed)
+				}
+				for _, host := range a.hosts {
+					closed[ingressconfig.Binding{Port: l.port, Host: host}] = first
+				}
+			}
+		}
+	}
+	return closed
+}
+
+func (t *translator) addRules(r *Route, rules []ingressconfig.Route, closed map[ingressconfig.Binding]*ingressconfig.Error, d *draft) {
+	var open []ingressconfig.Binding
+	refused := ingressconfig.Route{Source: r.source(), Created: r.GetCreationTimestamp().Unix()}
+	t.eachBinding(r, func(_ *listener, b ingressconfig.Binding) bool {
+		if closed[b] == nil {
+			open = append(open, b)
+		} else {
+			refused.Bindings, refused.Error = append(refused.Bindings, b), closed[b]
+		}
+		return true
+	})
+	for _, rule := range rules {
+		rule.Source, rule.Created, rule.Bindings, refused.Matches = refused.Source, refused.Created, open, rule.Matches
+		d.addRoute(rule)
+		d.addRoute(refused)
 	}
 }
 
@@ -183,10 +228,12 @@ func (t *translator) eachBinding(r *Route, use func(*listener, ingressconfig.Bin
 	}
 }
 
-func (t *translator) addStreams(r *Route, rules []ingressconfig.Route, d *draft) {
+func (t *translator) addStreams(r *Route, rules []ingressconfig.Route, closed map[ingressconfig.Binding]*ingressconfig.Error, d *draft) {
 	var backends []ingressconfig.Backend
 	for _, rule := range rules {
-		backends = append(backends, rule.Backends...)
+		if rule.Error == nil {
+			backends = append(backends, rule.Backends...)
+		}
 	}
 	t.eachBinding(r, func(l *listener, b ingressconfig.Binding) bool {
 		if !t.claimStream(r.object, b) {
@@ -195,7 +242,11 @@ func (t *translator) addStreams(r *Route, rules []ingressconfig.Route, d *draft)
 		if l.terminates() && b.Host != l.host {
 			l.streamHosts = append(l.streamHosts, b.Host)
 		}
-		d.addHost(ingressconfig.Host{Binding: b, Stream: &ingressconfig.Stream{Source: r.source(), Terminate: l.terminates(), Backends: backends}})
+		stream := &ingressconfig.Stream{Source: r.source(), Terminate: l.terminates()}
+		if closed[b] == nil {
+			stream.Backends = backends
+		}
+		d.addHost(ingressconfig.Host{Binding: b, Stream: stream})
 		return true
 	})
 }
@@ -224,11 +275,22 @@ type ruleContext struct {
 	invalidRules        int
 }
 
+// newRule returns an empty rule, which is closed if an annotation of the route or a policy demands that.
+func (c *ruleContext) newRule(name *gatewayv1.SectionName) *ingressconfig.Route {
+	err := c.check(c.route, c.route.GetNamespace(), string(ptr.Deref(name, "")))
+	if err != nil {
+		c.invalid = cmp.Or(c.invalid, unprotected(err))
+		c.invalidRules++
+	}
+	return &ingressconfig.Route{Error: c.close(c.route, err)}
+}
+
 // reject makes a rule respond with an error, because it asks for something that is not supported.
 func (c *ruleContext) reject(rule *ingressconfig.Route, err error) {
 	if rule.Error == nil {
 		rule.Error = errorOf(http.StatusInternalServerError, err)
 		c.invalid = cmp.Or(c.invalid, problem(gatewayv1.RouteReasonUnsupportedValue, sentence(err)))
+		c.warn(c.route, "UnsupportedValue", "Requests get the status 500, because %v", err)
 		c.invalidRules++
 	}
 }
@@ -248,11 +310,15 @@ func (c *ruleContext) backendRef(ref gatewayv1.BackendRef) ingressconfig.Backend
 	}
 	if err != nil {
 		b.Error, c.unresolved = errorOf(http.StatusInternalServerError, err), cmp.Or(c.unresolved, problem(reason, sentence(err)))
+	} else if err := c.checkBackend(b); err != nil {
+		b.Error, c.unresolved = c.close(c.route, err), cmp.Or(c.unresolved, unprotected(err))
 	}
 	b.Weight = ptr.Deref(ref.Weight, 1)
 	return b
 }
 
 func (c *ruleContext) tlsRule(from gatewayv1.TLSRouteRule) ingressconfig.Route {
-	return ingressconfig.Route{Backends: convertAll(from.BackendRefs, c.backendRef)}
+	r := c.newRule(from.Name)
+	r.Backends = convertAll(from.BackendRefs, c.backendRef)
+	return *r
 }

@@ -45,6 +45,7 @@ type Input struct {
 	GRPCRoutes      []*gatewayv1.GRPCRoute
 	TLSRoutes       []*gatewayv1.TLSRoute
 	ReferenceGrants []*gatewayv1.ReferenceGrant
+	Policies        []*Policy
 
 	Objects Objects
 	// Previous is that of the last Output.
@@ -126,6 +127,12 @@ type translator struct {
 	// paths and streams have the source that has got each of them.
 	paths   map[hostPath]ingressconfig.Source
 	streams map[ingressconfig.Binding]ingressconfig.Source
+
+	ingressClasses map[string]*networkingv1.IngressClass
+	policies       map[policyKey][]attachedPolicy
+	// checked has the results of check, and closedHosts the reasons for closeHosts.
+	checked     map[section]error
+	closedHosts map[usedBinding]error
 }
 
 // Translate returns the configuration for the objects.
@@ -133,12 +140,14 @@ func Translate(in Input) *Output {
 	t := &translator{
 		Input: in, usage: map[string]*usage{}, guests: map[ownedHost][]string{},
 		paths: map[hostPath]ingressconfig.Source{}, streams: map[ingressconfig.Binding]ingressconfig.Source{},
+		policies: map[policyKey][]attachedPolicy{}, checked: map[section]error{}, closedHosts: map[usedBinding]error{},
 		out: &Output{
 			Allocations: Allocations{Owners: map[string]string{}, TargetPorts: map[GatewayPort]uint16{}},
 			Ports:       map[uint16]ingressconfig.Port{}, Configs: map[string]*ingressconfig.Config{},
 			Copies: map[string]*corev1.Secret{}, Automatic: map[string]CertificateRequest{},
 		},
 	}
+	t.indexPolicies()
 	t.selectIngresses()
 	t.acceptGateways()
 	t.attachRoutes()
@@ -152,6 +161,7 @@ func Translate(in Input) *Output {
 	for _, g := range t.out.Gateways {
 		t.addGateway(g)
 	}
+	t.closeHosts()
 	return t.out
 }
 
@@ -167,7 +177,7 @@ func compareAge(a, b metav1.Object) int {
 	)
 }
 
-// object is an Ingress, a Gateway or a route.
+// object is an Ingress, a Gateway, a route, or something that they use.
 type object struct {
 	metav1.Object
 	apiVersion, kind string

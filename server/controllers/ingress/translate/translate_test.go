@@ -19,6 +19,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/util/keyutil"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 	"sigs.k8s.io/yaml"
@@ -33,8 +34,9 @@ var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 type cluster struct {
 	*testing.T
 	Input
-	secrets map[string]*corev1.Secret
-	count   int
+	secrets  map[string]*corev1.Secret
+	services []*corev1.Service
+	count    int
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -45,10 +47,13 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// Service finds web, with port 80, and external in each namespace.
-func (*cluster) Service(_, name string) *corev1.Service {
+// Service finds those that were added, and in each namespace web, with port 80, and external.
+func (c *cluster) Service(namespace, name string) *corev1.Service {
+	if i := slices.IndexFunc(c.services, func(s *corev1.Service) bool { return s.Namespace == namespace && s.Name == name }); i >= 0 {
+		return c.services[i]
+	}
 	return map[string]*corev1.Service{
-		"web":      {Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Name: "http", Port: 80}}}},
+		"web":      {ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Name: "http", Port: 80}}}},
 		"external": {Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, Ports: []corev1.ServicePort{{Port: 80}}}},
 	}[name]
 }
@@ -66,7 +71,9 @@ func decode[T any, P interface {
 		c.Fatalf("%v in %s", err, manifest)
 	}
 	c.count++
-	o.SetNamespace(cmp.Or(o.GetNamespace(), "shop"))
+	if !strings.Contains(manifest, "Class, metadata") {
+		o.SetNamespace(cmp.Or(o.GetNamespace(), "shop"))
+	}
 	o.SetCreationTimestamp(metav1.NewTime(time.Unix(int64(c.count), 0)))
 	return append(list, o)
 }
@@ -88,11 +95,17 @@ func (c *cluster) add(manifest string) {
 		c.HTTPRoutes = decode[gatewayv1.HTTPRoute](c, manifest, c.HTTPRoutes)
 	case "TLSRoute":
 		c.TLSRoutes = decode[gatewayv1.TLSRoute](c, manifest, c.TLSRoutes)
+	case "ReferenceGrant":
+		c.ReferenceGrants = decode[gatewayv1.ReferenceGrant](c, manifest, c.ReferenceGrants)
+	case "Service":
+		c.services = decode[corev1.Service](c, manifest, c.services)
 	case "Secret":
 		s := decode[corev1.Secret](c, manifest, nil)[0]
 		c.secrets[s.Namespace+"/"+s.Name], s.Data = s, c.secretData(s.StringData)
-	default:
+	case "":
 		c.Ingresses = decode[networkingv1.Ingress](c, manifest, c.Ingresses)
+	default:
+		c.Policies = append(c.Policies, ReadPolicy(decode[unstructured.Unstructured](c, manifest, nil)[0]))
 	}
 }
 

@@ -132,6 +132,8 @@ func parseList(text string) (values []string, err error) {
 	return values, err
 }
 
+var errRanges = errors.New("is not a list of addresses and CIDRs")
+
 // parseRanges accepts a list of CIDRs and addresses.
 func parseRanges(text string) (ranges []netip.Prefix, err error) {
 	values, _ := parseList(text) // each one is checked
@@ -140,10 +142,13 @@ func parseRanges(text string) (ranges []netip.Prefix, err error) {
 		if a, addrErr := netip.ParseAddr(value); addrErr == nil {
 			p, err = a.Prefix(a.BitLen())
 		}
-		if err != nil {
-			return nil, fmt.Errorf("%q is neither an address nor a CIDR", value)
+		if err != nil || p.Addr().Is4In6() { // clients never have such an address
+			return nil, errRanges
 		}
 		ranges = append(ranges, p.Masked())
+	}
+	if len(ranges) == 0 {
+		return nil, errRanges
 	}
 	return ranges, nil
 }

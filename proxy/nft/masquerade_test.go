@@ -1,0 +1,64 @@
+package nft
+
+import (
+	"net"
+	"net/netip"
+	"os"
+	"testing"
+	"time"
+
+	"skiff/internal/ingressconfig"
+	"skiff/proxy/service"
+)
+
+// TestPortTellsTheClient checks that no client can choose the range of the port that it is masqueraded to.
+func TestPortTellsTheClient(t *testing.T) {
+	inNamespace(t)
+	outside := neighbour(t, "outside", "198.51.100.2/24", "198.51.100.1/24")
+	pod := neighbour(t, "pod", "10.42.9.2/24", "10.42.9.1/24")
+	var proxy net.Listener
+	var err error
+	neighbour(t, "other", "203.0.113.2/24", "203.0.113.1/24")(func() { proxy, err = net.Listen("tcp4", ":80") })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer proxy.Close()
+	if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0); err != nil {
+		t.Fatal(err)
+	}
+	newTable(t, service.Rules{frontend("0.0.0.0:30080", service.TCP): {Endpoints: backend("203.0.113.2:80").Endpoints, Masquerade: service.MasqueradeAlways}})
+	const direct, nodePort = "203.0.113.2:80", "198.51.100.1:30080"
+	itself := func(f func()) { f() }
+	for _, tc := range []struct {
+		name string
+		in   func(func())
+		port int
+		to   string
+		want ingressconfig.PortRange
+	}{
+		{"pod", pod, 40000, direct, ingressconfig.PodPorts},
+		{"pod through a service", pod, 25000, nodePort, ingressconfig.PodPorts},
+		{"pod with a privileged port", pod, 900, direct, ingressconfig.PortRange{First: 1, Last: 1023}},
+		{"outside", outside, 40000, nodePort, ingressconfig.ForwardedPorts},
+		{"outside with the port of a pod", outside, 2000, nodePort, ingressconfig.ForwardedPorts},
+		{"the node through a service", itself, 40000, nodePort, ingressconfig.OwnPorts},
+		{"the node's proxy through a service", itself, 25000, nodePort, ingressconfig.ForwardedPorts},
+	} {
+		var client net.Conn
+		tc.in(func() {
+			client, err = (&net.Dialer{Timeout: time.Minute, LocalAddr: &net.TCPAddr{Port: tc.port}}).Dial("tcp4", tc.to)
+		})
+		if err != nil {
+			t.Fatalf("%s: %v", tc.name, err)
+		}
+		defer client.Close()
+		conn, err := proxy.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if got := netip.MustParseAddrPort(conn.RemoteAddr().String()); got.Addr().String() != "203.0.113.1" || !tc.want.Contains(got.Port()) {
+			t.Errorf("%s: the source is %s, want the node with a port in %v", tc.name, got, tc.want)
+		}
+	}
+}
