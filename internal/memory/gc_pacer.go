@@ -26,11 +26,11 @@ const (
 // StartGCPacer adapts GOGC so that the heap has room for the allocations of the next seconds. Go's
 // default leaves room for as much memory as is in use: after a burst, such as adding a thousand
 // nodes or services, an idle process would keep twice the memory that it needs. A process that
-// allocates fast gets Go's default. No timer runs while the process is idle. If the user has set
+// allocates fast gets Go's default, up to a third of the box's memory. No timer runs while the process is idle. If the user has set
 // GOGC, it is not changed. Call it once, before a server or an agent starts.
 func StartGCPacer() {
 	if os.Getenv("GOGC") == "" {
-		p := &gcPacer{percent: maxPercent, set: func(percent int) { debug.SetGCPercent(percent) }, read: readHeap, release: debug.FreeOSMemory}
+		p := &gcPacer{percent: maxPercent, set: func(percent int) { debug.SetGCPercent(percent) }, ceiling: uint64(Total() / 3), read: readHeap, release: debug.FreeOSMemory}
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.at, p.seen = time.Now(), p.read()
@@ -52,6 +52,8 @@ type gcPacer struct {
 	set     func(percent int)
 	read    func() heap
 	release func()
+	// ceiling is the size from which the heap gets the least room, so that garbage does not fill a small box. 0 means none.
+	ceiling uint64
 
 	mu      sync.Mutex
 	percent int
@@ -85,6 +87,9 @@ func (g *gcPacer) adjust() int {
 	percent := percentFor(seen.allocated-g.seen.allocated, now.Sub(g.at), seen.base)
 	if seen.allocated < startAllocations {
 		percent = min(percent, percentOf(startRoom, seen.base))
+	}
+	if g.ceiling > 0 {
+		percent = min(percent, percentOf(float64(g.ceiling)-float64(seen.base), seen.base))
 	}
 	g.at, g.seen = now, seen
 	if percent != g.percent {

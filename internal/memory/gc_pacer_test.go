@@ -58,11 +58,11 @@ func TestCalm(t *testing.T) {
 	})
 }
 
-// TestStartLimit checks that the room is only limited during the start.
+// TestStartLimit checks that the room is only limited during the start, and by the ceiling.
 func TestStartLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var now heap
-		p := &gcPacer{percent: maxPercent, at: time.Now(), set: func(int) {}, read: func() heap { return now }}
+		p := &gcPacer{percent: maxPercent, ceiling: 30 * startRoom, at: time.Now(), set: func(int) {}, read: func() heap { return now }}
 		p.again = time.AfterFunc(time.Hour, func() {})
 		defer p.again.Stop()
 		for _, step := range []struct {
@@ -73,6 +73,8 @@ func TestStartLimit(t *testing.T) {
 			{"a small heap", heap{startAllocations / 4, 2 * startRoom}, 50},
 			{"a large heap", heap{startAllocations / 2, 6 * startRoom}, minPercent},
 			{"under load after the start", heap{startAllocations, 2 * startRoom}, maxPercent},
+			{"near the ceiling", heap{2 * startAllocations, 20 * startRoom}, 50},
+			{"above it", heap{3 * startAllocations, 40 * startRoom}, minPercent},
 		} {
 			time.Sleep(time.Second)
 			now = step.heap
@@ -86,7 +88,7 @@ func TestStartLimit(t *testing.T) {
 // TestCollected checks that every collection is noticed.
 func TestCollected(t *testing.T) {
 	looked := make(chan struct{}, 100)
-	p := &gcPacer{percent: maxPercent, at: time.Now(), set: func(int) {}}
+	p := &gcPacer{percent: maxPercent, ceiling: 30 * startRoom, at: time.Now(), set: func(int) {}}
 	p.read = func() heap {
 		looked <- struct{}{}
 		return heap{}
