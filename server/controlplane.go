@@ -273,7 +273,7 @@ func (cp *controlPlane) resources(rights *authz.Authorizer) []*registry.Resource
 		Resource:       resource.Deps{Authorizer: rights, Objects: cp.objects},
 		RuntimeConfig:  cfg.API.RuntimeConfig,
 		Authentication: authentication.Deps{Tokens: cp.users, Audiences: cp.issuer.Audiences()},
-		Authorization:  authorization.Deps{Authorizer: rights, Rules: rights},
+		Authorization:  authorization.Deps{Authorizer: rights, Rules: rights, Reviewed: cp.audit.NodeRequest},
 		Policies:       admissionregistration.Deps{Authorizer: rights, Resource: cp.policyParams.Resource, Objects: cp.objects},
 		Metrics:        metrics.Deps{Nodes: cp.informers.Nodes().Lister(), Pods: cp.informers.Pods().Lister(), Connect: cp.nodes},
 	})

@@ -23,6 +23,7 @@ var state = slices.Concat(
 	},
 	in("agent", "node.key", "authority.crt", "former-authorities", "client.crt", "serving.crt", "cluster.json", "server", "offline.db", "wireguard.key", "addresses"),
 	in("audit", "audit.log", "audit-????-??-??T*.log", "audit-????-??-??T*.log.gz"),
+	in("audit", "audit-overflow.log", "audit-overflow-????-??-??T*.log", "audit-overflow-????-??-??T*.log.gz"),
 	in("containerd", "io.containerd.*", "skiff.lock", "room", "snapshotter", "tmpmounts", "overlay-check*"),
 	in("kubelet", "pods", "plugins", "plugins_registry", "device-plugins", "pod-resources"),
 	in(PKIDir, "server-ca.crt", "server-ca.key", "client-ca.crt", "client-ca.key", "front-proxy-ca.crt", "front-proxy-ca.key", "peer-ca.crt", "peer-ca.key",

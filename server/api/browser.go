@@ -1,13 +1,14 @@
 package api
 
 import (
-	"errors"
 	"net/http"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/authentication/user"
+
+	"skiff/internal/crosssite"
 )
 
 // The dashboard shares its origin with whatever pods, services, nodes and aggregated API servers answer
@@ -26,22 +27,12 @@ func (c *call) forwarded() bool {
 	return len(c.r.Header["X-Forwarded-For"]) > 0 && c.sender.GetName() != user.Anonymous
 }
 
-// refuseOtherSites refuses what a page of another origin sends through a browser that has a client certificate. Unlike
-// a token, the browser uses that for every page (cross-site request forgery).
+// refuseOtherSites refuses what a page of another origin sends through a browser that has a client certificate.
 func (c *call) refuseOtherSites() error {
-	if c.r.TLS == nil || len(c.r.TLS.PeerCertificates) == 0 || !fromOtherSite(c.r) || c.forwarded() {
-		return nil
+	if err := crosssite.Check(c.r); err != nil && !c.forwarded() {
+		return apierrors.NewForbidden(schema.GroupResource{}, "", err)
 	}
-	return apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("a page of another site may not use the browser's client certificate"))
-}
-
-func fromOtherSite(r *http.Request) bool {
-	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
-		return site != "same-origin" && site != "none"
-	}
-	// Some browsers open WebSockets without that header. Libraries send made-up origins.
-	origin := r.Header.Get("Origin")
-	return origin != "" && origin != "https://"+r.Host && strings.HasPrefix(r.UserAgent(), "Mozilla/")
+	return nil
 }
 
 // confineForeignContent makes the response harmless for browsers if another server writes it.

@@ -54,9 +54,14 @@ func newFailureLimiter(log func(*audit.Event)) *failureLimiter {
 	return &failureLimiter{log: log, clients: map[string]*clientFailures{}, period: minPeriod}
 }
 
-// isFailure reports whether an event describes a failed request (4xx).
+// isFailure reports whether an event describes a request that has failed (4xx) without an effect. If it was authorized,
+// the deletion of a collection can fail halfway, and the error of a patch can quote a Secret.
 func isFailure(ev *audit.Event) bool {
-	return ev.ResponseStatus != nil && ev.ResponseStatus.Code >= http.StatusBadRequest && ev.ResponseStatus.Code < http.StatusInternalServerError
+	if ev.ResponseStatus == nil || ev.ResponseStatus.Code < http.StatusBadRequest || ev.ResponseStatus.Code >= http.StatusInternalServerError {
+		return false
+	}
+	patchesSecret := ev.Verb == "patch" && ev.ObjectRef != nil && ev.ObjectRef.Resource == "secrets"
+	return ev.Annotations[decisionAnnotation] != allowed || ev.Verb != "deletecollection" && !patchesSecret
 }
 
 // take logs the event of a failed request, holds it until the end of the period, or only counts it.

@@ -23,6 +23,8 @@ const (
 	// within half a minute; nothing waits for that.
 	fileWait  = time.Second
 	fileBatch = 100
+	// maxWrite is less than the smallest file, of 1 MB. A longer write would fail for good.
+	maxWrite  = 512 << 10
 	fileRetry = 5 * time.Second
 	// waitingEvents and waitingBytes limit the events that wait for a full or slow disk.
 	waitingEvents = 10_000
@@ -53,13 +55,9 @@ type file struct {
 	torn bool
 }
 
-func (f *file) queue(format string) *queue {
-	lines := encode
-	if format == formatLegacy {
-		lines = legacy
-	}
+func (f *file) queue(name, format string) *queue {
 	return (&queue{
-		name: "log", encode: lines, send: f.send, wait: fileWait, batch: fileBatch, retry: fileRetry, maxEvents: waitingEvents, maxBytes: waitingBytes,
+		name: name, legacy: format == formatLegacy, send: f.send, wait: fileWait, batch: fileBatch, retry: fileRetry, maxEvents: waitingEvents, maxBytes: waitingBytes,
 	}).start()
 }
 
@@ -102,13 +100,17 @@ func endsTorn(f *os.File) bool {
 	return err == nil && last[0] != '\n'
 }
 
-// send appends lines to the file in a single write.
+// send appends the first lines to the file in a single write.
 func (f *file) send(_ context.Context, batch [][]byte) (int, error) {
 	var buf bytes.Buffer
 	if f.torn {
 		buf.WriteByte('\n')
 	}
-	for _, line := range batch {
+	for i, line := range batch {
+		if buf.Len() > maxWrite {
+			batch = batch[:i]
+			break
+		}
 		buf.Write(line)
 		buf.WriteByte('\n')
 	}
@@ -128,8 +130,11 @@ func (f *file) send(_ context.Context, batch [][]byte) (int, error) {
 	return written, fmt.Errorf("write the audit log: %w", err)
 }
 
-// close closes the file, but not standard output.
+// close closes the file, but not standard output. f may be nil.
 func (f *file) close() error {
+	if f == nil {
+		return nil
+	}
 	if c, ok := f.out.(io.Closer); ok && f.out != os.Stdout {
 		return c.Close()
 	}

@@ -36,10 +36,14 @@ type Config struct {
 
 // Log is an audit log. A nil Log logs nothing.
 type Log struct {
-	config   Config
-	policy   atomic.Pointer[policy]
-	file     *file
-	queues   []*queue
+	config Config
+	policy atomic.Pointer[policy]
+	// file and overflow are nil without a path. queues has those of the file and the webhook.
+	file, overflow *file
+	queues         []*queue
+	// shares and spilled, the queue of overflow, are nil if the files are not rotated.
+	shares   *shares
+	spilled  *queue
 	failures *failureLimiter
 	events   atomic.Uint64
 }
@@ -96,7 +100,12 @@ func Open(c Config) (*Log, error) {
 		if l.file, err = openFile(c); err != nil {
 			return nil, err
 		}
-		l.queues = append(l.queues, l.file.queue(c.Format))
+		l.queues = append(l.queues, l.file.queue("log", c.Format))
+	}
+	if l.shares = newShares(&c); l.shares != nil {
+		c.Path = strings.TrimSuffix(c.Path, filepath.Ext(c.Path)) + "-overflow" + filepath.Ext(c.Path)
+		l.overflow = &file{out: c.rotating()} // created with its first event
+		l.spilled = l.overflow.queue("overflow", c.Format)
 	}
 	return l, nil
 }
@@ -112,8 +121,20 @@ func (l *Log) take(ev *audit.Event) {
 
 func (l *Log) write(ev *audit.Event) {
 	l.events.Add(1)
+	line, _ := encode(ev) // the queues report an error
+	where := l.shares.place(ev, len(line))
+	if where != inLog {
+		l.spilled.add(ev, line)
+	}
 	for _, q := range l.queues {
-		q.add(ev)
+		switch {
+		case where == inLog, q.name == "webhook" && q.isHalfEmpty():
+			q.add(ev, line)
+		case where == inBoth:
+			first := shorten(ev)
+			first.Annotations[overflowAnnotation] = "further events of this kind are in the overflow file"
+			q.add(first, nil)
+		}
 	}
 }
 
@@ -165,10 +186,13 @@ func (l *Log) Close(ctx context.Context) error {
 	for _, q := range l.queues {
 		q.close(ctx)
 	}
+	if l.spilled != nil {
+		l.spilled.close(ctx)
+	}
 	if l.file == nil || ctx.Err() != nil { // closing may hang if the disk does
 		return nil
 	}
-	if err := l.file.close(); err != nil {
+	if err := errors.Join(l.file.close(), l.overflow.close()); err != nil {
 		return fmt.Errorf("close the audit log: %w", err)
 	}
 	return nil

@@ -63,7 +63,9 @@ func TestRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 12_000 { // about 7 MB
-		l.take(event())
+		ev := event()
+		ev.User.Groups = []string{"system:masters"}
+		l.take(ev)
 		if len(l.queues[0].pending) > 5000 {
 			l.queues[0].run()
 		}

@@ -55,13 +55,20 @@ var ownParts = []string{user.APIServerUser, user.KubeControllerManager, user.Kub
 func (p *policy) evaluate(r *Request) upstream.RequestAuditConfig {
 	switch {
 	case !p.builtIn:
-	case r.DryRun, r.Own && slices.Contains(ownParts, r.GetUser().GetName()):
+	case r.Own && slices.Contains(ownParts, r.GetUser().GetName()):
 		return upstream.RequestAuditConfig{Level: audit.LevelNone}
 	case r.HTTP.Header[authenticationv1.ImpersonateUserHeader] != nil:
 		return metadata()
+	case r.DryRun: // it changes nothing, but returns the object
+		return p.EvaluatePolicyRule(asRead{r})
 	}
 	return withoutSecrets(r, p.EvaluatePolicyRule(r))
 }
+
+// asRead has the attributes of a request, with the verb get.
+type asRead struct{ authorizer.Attributes }
+
+func (asRead) GetVerb() string { return "get" }
 
 // evaluateRefused returns what to log about a rejected request that the policy omits.
 func (p *policy) evaluateRefused() upstream.RequestAuditConfig {

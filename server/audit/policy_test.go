@@ -105,8 +105,8 @@ own-node create nodes                                 yes
 			t.Errorf("%s: logged %t", strings.TrimSpace(line), got)
 		}
 		r.DryRun = true
-		if p.evaluate(r).Level != audit.LevelNone {
-			t.Errorf("%s: a dry run is logged", strings.TrimSpace(line))
+		if got := p.evaluate(r).Level != audit.LevelNone; a.Subresource == "" && got != (a.Resource == "secrets" && f[3] == "yes") {
+			t.Errorf("%s: a dry run is logged: %t", strings.TrimSpace(line), got)
 		}
 	}
 }

@@ -12,8 +12,9 @@ import (
 // queue sends events in batches, independently of requests. It has a goroutine only while it sends.
 type queue struct {
 	// name is the backend's name in metrics and log messages.
-	name   string
-	encode func(*audit.Event) ([]byte, error)
+	name string
+	// legacy selects the text format instead of JSON.
+	legacy bool
 	// send sends a batch and returns how many of its events were sent. After an error, the others
 	// are sent again.
 	send func(ctx context.Context, batch [][]byte) (int, error)
@@ -49,9 +50,15 @@ func (q *queue) start() *queue {
 	return q
 }
 
-// add appends an event to the queue. It drops the event if the queue is full.
-func (q *queue) add(ev *audit.Event) {
-	line, err := q.encode(ev)
+// add appends an event to the queue. It drops the event if the queue is full. line is the result of
+// encode, or nil.
+func (q *queue) add(ev *audit.Event, line []byte) {
+	var err error
+	if q.legacy {
+		line, err = legacy(ev)
+	} else if line == nil {
+		line, err = encode(ev)
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if err != nil {
@@ -76,6 +83,13 @@ func (q *queue) add(ev *audit.Event) {
 	case len(q.pending) == q.batch && q.failing == 0:
 		q.timer.Reset(0)
 	}
+}
+
+// isHalfEmpty reports whether at least half of the queue's room is left.
+func (q *queue) isHalfEmpty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.pending) < q.maxEvents/2 && q.bytes < q.maxBytes/2
 }
 
 // run sends all waiting events until an error occurs.

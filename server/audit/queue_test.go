@@ -7,9 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apiserver/pkg/apis/audit"
 )
 
 // receiver receives the batches of a queue.
@@ -21,7 +18,7 @@ type receiver struct {
 
 func (r *receiver) queue() *queue {
 	return (&queue{
-		name: "test", encode: func(ev *audit.Event) ([]byte, error) { return []byte(ev.AuditID), nil },
+		name: "test",
 		send: func(_ context.Context, batch [][]byte) (int, error) {
 			r.batches++
 			if r.err != nil {
@@ -36,33 +33,31 @@ func (r *receiver) queue() *queue {
 	}).start()
 }
 
-func named(id string) *audit.Event { return &audit.Event{AuditID: types.UID(id)} }
-
 func TestBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &receiver{}
 		q := r.queue()
-		q.add(named("a"))
+		q.add(nil, []byte("a"))
 		synctest.Wait()
 		if len(r.got) != 0 {
 			t.Fatalf("sent immediately: %q", r.got)
 		}
-		q.add(named("b"))
+		q.add(nil, []byte("b"))
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if strings.Join(r.got, "") != "ab" || r.batches != 1 {
 			t.Fatalf("%q in %d batches", r.got, r.batches)
 		}
 		for _, id := range []string{"c", "d", "e"} { // a full batch waits no longer
-			q.add(named(id))
+			q.add(nil, []byte(id))
 		}
 		synctest.Wait()
 		if strings.Join(r.got, "") != "abcde" {
 			t.Fatalf("%q", r.got)
 		}
-		q.add(named("f"))
+		q.add(nil, []byte("f"))
 		q.close(t.Context())
-		q.add(named("g"))
+		q.add(nil, []byte("g"))
 		if strings.Join(r.got, "") != "abcdef" || q.lost != 1 {
 			t.Fatalf("at the end %q, %d lost", r.got, q.lost)
 		}
@@ -75,7 +70,7 @@ func TestFullDisk(t *testing.T) {
 		r := &receiver{err: errors.New("no space left on device")}
 		q := r.queue()
 		for range 15 {
-			q.add(named("x"))
+			q.add(nil, []byte("x"))
 			time.Sleep(10 * time.Second)
 		}
 		if len(r.got) != 0 || len(q.pending) != 10 || q.lost != 5 {
@@ -97,7 +92,7 @@ func TestHangingDisk(t *testing.T) {
 		q := (&receiver{}).queue()
 		free := make(chan struct{})
 		q.send = func(_ context.Context, batch [][]byte) (int, error) { <-free; return len(batch), nil }
-		q.add(named("x"))
+		q.add(nil, []byte("x"))
 		time.Sleep(2 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()

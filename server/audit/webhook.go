@@ -49,7 +49,6 @@ func openWebhook(c WebhookConfig) (*queue, error) {
 	}
 	return (&queue{
 		name: "webhook", wait: c.MaxBatchWait, batch: c.MaxBatchSize, retry: c.InitialBackoff, maxEvents: c.BufferSize, maxBytes: webhookBytes,
-		encode: encode,
 		send: func(ctx context.Context, batch [][]byte) (int, error) {
 			if err := post(ctx, client, config.Host, eventList(batch)); err != nil {
 				return 0, fmt.Errorf("call the audit webhook: %w", err)

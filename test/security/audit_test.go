@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	auditv1 "k8s.io/apiserver/pkg/apis/audit/v1"
+	"k8s.io/client-go/rest"
 
 	"skiff/test/e2e/host"
 )
@@ -141,4 +142,75 @@ func auditLog(t *testing.T, h *host.Host) (text string, events []string) {
 		events = append(events, fmt.Sprintf("%s %s %s %d", who, ev.Verb, what, ev.ResponseStatus.Code))
 	}
 	return string(b), events
+}
+
+// TestAuditGaps checks that no way to read a Secret or to get into a pod is missing from the log, and that a tenant
+// cannot remove events from it with further ones.
+func TestAuditGaps(t *testing.T) {
+	t.Parallel()
+	s := startSmall(t, "--audit-log-maxsize=1", "--audit-log-maxbackup=2")
+	s.ImportBox()
+	s.Kubectl("run", "box", "--image="+host.BoxImage, "--", "sleep", "1000")
+	s.Kubectl("-n", "mallory", "create", "secret", "generic", "db")
+	s.Kubectl("create", "clusterrolebinding", "node", "--clusterrole=system:kubelet-api-admin", "--serviceaccount=bystander:bystander")
+	s.Kubectl("--as=system:serviceaccount:mallory:mallory", "-n", "mallory", "patch", "secret", "db", "--dry-run=server", "-p", "{}")
+	s.Kubectl("wait", "--for=condition=Ready", "pod/box", "--timeout=60s")
+	node, exec := s.Addr.String()+":10250", "/exec/default/box/box?command=id&output=1"
+	for token, want := range map[string]int{s.bystander.BearerToken: 101, s.mallory.BearerToken: 403} {
+		for range 2 {
+			if code := upgrade(t, s.Host, node, exec, token); code != want {
+				t.Errorf("exec at the node: %d, want %d", code, want)
+			}
+		}
+	}
+	otherSiteAtNode(t, s.Host, "https://"+node+exec)
+
+	mallory, err := rest.HTTPClientFor(s.mallory)
+	if err != nil {
+		t.Fatal(err)
+	}
+	requests, db := tenant{t, mallory, s.URL()}, "/api/v1/namespaces/mallory/secrets/db"
+	requests.send(hostile{"dry run", http.MethodPatch, db + "?dryRun=All", "application/merge-patch+json", "{}", nil})
+	s.during("padding", func(*testing.T) {
+		for range 500 { // 7 MiB
+			requests.send(hostile{"padding", http.MethodGet, db + "?padding=" + strings.Repeat("x", 14<<10), "application/json", "", nil})
+		}
+	})
+	requests.do(http.MethodDelete, db, "")
+	s.Stop()
+
+	_, events := auditLog(t, s.Host)
+	for want, count := range map[string]int{
+		"system:admin as system:serviceaccount:mallory:mallory patch secrets mallory/db 200":            1,
+		"system:serviceaccount:mallory:mallory patch secrets mallory/db 200":                            1,
+		"system:serviceaccount:mallory:mallory delete secrets mallory/db 200":                           1,
+		"system:node:box as system:serviceaccount:bystander:bystander create pods/exec default/box 200": 2,
+		"system:node:box as system:serviceaccount:mallory:mallory create pods/exec default/box 403":     1,
+	} {
+		if got := len(slices.DeleteFunc(slices.Clone(events), func(e string) bool { return e != want })); got < count {
+			t.Errorf("the log has %q %d times, want %d", want, got, count)
+		}
+	}
+	if info, err := os.Stat(filepath.Join(s.DataDir, "audit", "audit-overflow.log")); err != nil || info.Size() == 0 {
+		t.Errorf("the further events are lost: %v", err)
+	}
+}
+
+// otherSiteAtNode checks that a page cannot use an administrator's certificate in the browser at a node's port.
+func otherSiteAtNode(t *testing.T, h *host.Host, url string) {
+	config, err := rest.TLSConfigFor(h.RESTConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	config.InsecureSkipVerify = true
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, url, nil)
+	r.Header.Set("Sec-Fetch-Site", "cross-site")
+	resp, err := (&http.Transport{DialContext: h.Dial, TLSClientConfig: config, DisableKeepAlives: true}).RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusForbidden {
+		t.Errorf("a request of another site to the node: %s", resp.Status)
+	}
 }

@@ -80,7 +80,7 @@ type rule struct {
 
 // leaves are packages that do not depend on any component of Skiff. All packages may import them.
 var leaves = []string{
-	"internal/atomicfile", "internal/configfile", "internal/confine", "internal/connlimit", "internal/conntrack", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/helmchart", "internal/hostnet", "internal/imageshare", "internal/informers", "internal/ingressconfig", "internal/initsystem", "internal/linger", "internal/memory",
+	"internal/atomicfile", "internal/configfile", "internal/confine", "internal/connlimit", "internal/conntrack", "internal/crosssite", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/helmchart", "internal/hostnet", "internal/imageshare", "internal/informers", "internal/ingressconfig", "internal/initsystem", "internal/linger", "internal/memory",
 	"internal/metric", "internal/mounts", "internal/nearest", "internal/netnstest", "internal/networkpolicy", "internal/ociruntime", "internal/order", "internal/printable", "internal/process", "internal/prune", "internal/quantity", "internal/resourcemetrics", "internal/rmtree", "internal/runstate", "internal/safepath", "internal/seconds", "internal/tlsconfig", "internal/userlimit", "internal/version", "internal/volumeapi", "internal/volumes", "internal/wallclock", "internal/wellknown", "scripts",
 	"internal/release", "internal/upgrade",
 }
@@ -139,7 +139,7 @@ var rules = []rule{
 	{"server/authn", []string{"server/authn/...", "server/registry", "server/externalhttp", "server/join", "internal/pki"}, "authentication returns the registry's errors; boxes join without credentials"},
 	{"server/authz", []string{"server/authz/...", "server/externalhttp"}, "authorization depends on rules, and on webhooks if users configure them"},
 	{"server/externalhttp", nil, "calls to services outside of the cluster do not depend on their purpose"},
-	{"server/audit", nil, "an audit log handles requests, not their implementation"},
+	{"server/audit", []string{"internal/nodeutil"}, "an audit log handles requests, not their implementation"},
 	{"server/encryption", []string{"server/adminapi", "server/registry", "server/registry/builtin", "internal/pki", "store"},
 		"all values are encrypted between the registry and the store; the table lists the resources"},
 	{"server/adminapi", nil, "skiff's own endpoints share the format of their responses"},

@@ -5,7 +5,9 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +19,10 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes"
+
+	"skiff/internal/crosssite"
+	"skiff/internal/nodeutil"
+	"skiff/internal/pki"
 )
 
 // allowed authenticates and authorizes a request. If the request is rejected, it writes the
@@ -29,9 +35,19 @@ func (s *Server) allowed(w http.ResponseWriter, r *http.Request) bool {
 	}
 	// Remove the credentials, because streams are forwarded to the runtime.
 	r.Header.Del("Authorization")
-	attrs := s.attributes(resp.User, r)
+	attrs, ctx := s.attributes(resp.User, r), r.Context()
+	// An API server has checked and logged what it forwards.
+	if client := pki.APIServerKubeletClient(); resp.User.GetName() != client.CommonName || !slices.Contains(resp.User.GetGroups(), client.Organizations[0]) {
+		if err := crosssite.Check(r); err != nil {
+			http.Error(w, "Forbidden: "+err.Error(), http.StatusForbidden)
+			return false
+		}
+		if attrs[0].GetVerb() != "get" {
+			ctx = context.WithValue(ctx, auditedKey{}, r)
+		}
+	}
 	for _, a := range attrs {
-		decision, _, err := s.authz.Authorize(r.Context(), a)
+		decision, _, err := s.authz.Authorize(ctx, a)
 		if err != nil && decision != authorizer.DecisionAllow {
 			s.cfg.Log.Warn("cannot authorize request to the node's API", "user", resp.User.GetName(), "err", err)
 			http.Error(w, "Authorization error", http.StatusInternalServerError)
@@ -45,6 +61,10 @@ func (s *Server) allowed(w http.ResponseWriter, r *http.Request) bool {
 	http.Error(w, "Forbidden (user="+resp.User.GetName()+", verb="+a.GetVerb()+", resource=nodes, subresource="+a.GetSubresource()+")", http.StatusForbidden)
 	return false
 }
+
+// auditedKey is the context key for an *http.Request that belongs into the audit log. Its review describes it, so it
+// is not served unless an API server has seen it.
+type auditedKey struct{}
 
 // authn authenticates requests by client certificate or, without one, by bearer token.
 type authn struct {
@@ -124,10 +144,14 @@ func (r *reviewer) Authorize(ctx context.Context, a authorizer.Attributes) (auth
 	u := a.GetUser()
 	key := strings.Join(append([]string{u.GetName(), u.GetUID(), a.GetVerb(), a.GetSubresource()}, u.GetGroups()...), "\x00")
 	allowed, ok := r.cache.get(key)
-	if !ok {
+	audited, _ := ctx.Value(auditedKey{}).(*http.Request)
+	if !ok || allowed && audited != nil {
 		extra := map[string]authorizationv1.ExtraValue{}
 		for k, val := range u.GetExtra() {
 			extra[k] = val
+		}
+		if delete(extra, nodeutil.RequestExtra); audited != nil {
+			extra[nodeutil.RequestExtra] = []string{fmt.Sprintf("%.8000s", audited.URL.RequestURI()), audited.RemoteAddr, fmt.Sprintf("%.200s", audited.UserAgent())}
 		}
 		review, err := r.client.AuthorizationV1().SubjectAccessReviews().Create(ctx, &authorizationv1.SubjectAccessReview{Spec: authorizationv1.SubjectAccessReviewSpec{
 			User: u.GetName(), UID: u.GetUID(), Groups: u.GetGroups(), Extra: extra,

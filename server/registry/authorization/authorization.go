@@ -30,6 +30,8 @@ type Authorizer interface {
 type Deps struct {
 	Authorizer Authorizer
 	Rules      authorizer.RuleResolver
+	// Reviewed is called with each SubjectAccessReview that has been answered. It may be nil.
+	Reviewed func(context.Context, *authorizationv1.SubjectAccessReview)
 }
 
 // Resources returns the group's resources.
@@ -66,7 +68,9 @@ func (d Deps) subject(ctx context.Context, obj runtime.Object, _ *metav1.CreateO
 	if len(errs) > 0 {
 		return nil, invalid("SubjectAccessReview", errs)
 	}
-	r.Status = d.answer(ctx, attributes(&r.Spec))
+	if r.Status = d.answer(ctx, attributes(&r.Spec)); d.Reviewed != nil {
+		d.Reviewed(ctx, r)
+	}
 	return r, nil
 }
 
