@@ -3,6 +3,11 @@
 // other clients nor that client's older connections.
 //
 //	l = connlimit.Listen(l, 200)
+//
+// A connection counts by the memory that it takes, not by the bytes that it has sent: 100 KiB of short headers become
+// 2 MiB. For an HTTP server, the package works that out:
+//
+//	connlimit.ConfigureServer(server).Serve(connlimit.ListenHTTP(l, tlsConfig))
 package connlimit
 
 import (
@@ -11,9 +16,6 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"syscall"
-
-	"skiff/internal/userlimit"
 )
 
 // Limiter counts connections by client. Its operations take constant time, because a flood causes
@@ -120,60 +122,4 @@ func (l *Limiter) resized(c *client, before int) {
 		l.bySize[size] = map[*client]struct{}{}
 	}
 	l.bySize[size][c] = struct{}{}
-}
-
-// Listen returns a listener with at most limit open connections. Connections from loopback do not
-// count.
-func Listen(l net.Listener, limit int) net.Listener {
-	return (&Limiter{Limit: limit}).Listen(l)
-}
-
-// Listen returns a listener whose connections count. Several listeners can share a Limiter.
-// Connections from loopback do not count.
-func (l *Limiter) Listen(inner net.Listener) net.Listener {
-	return &listener{Listener: inner, limiter: l}
-}
-
-type listener struct {
-	net.Listener
-	limiter *Limiter
-}
-
-// Accept implements net.Listener.
-func (l *listener) Accept() (net.Conn, error) {
-	c, err := userlimit.Accept(l.Listener)
-	if err != nil {
-		return nil, err
-	}
-	from := AddrOf(c)
-	if from.IsLoopback() {
-		return c, nil
-	}
-	limited := &conn{Conn: c, limiter: l.limiter, from: from}
-	l.limiter.Add(from, limited)
-	return limited, nil
-}
-
-type conn struct {
-	net.Conn
-	limiter *Limiter
-	from    netip.Addr
-}
-
-// Close implements net.Conn.
-func (c *conn) Close() error {
-	c.limiter.Remove(c.from, c)
-	return c.Conn.Close()
-}
-
-// Unwrap returns the underlying connection.
-func (c *conn) Unwrap() net.Conn { return c.Conn }
-
-// SyscallConn implements syscall.Conn, for options of the socket.
-func (c *conn) SyscallConn() (syscall.RawConn, error) {
-	below, ok := c.Conn.(syscall.Conn)
-	if !ok {
-		return nil, syscall.ENOTSOCK
-	}
-	return below.SyscallConn()
 }

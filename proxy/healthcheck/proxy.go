@@ -76,7 +76,7 @@ func serve(ctx context.Context, l net.Listener, h http.Handler) error {
 	server := newServer(h)
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
-	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+	if err := server.Serve(connlimit.ListenHTTP(l, nil)); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
@@ -84,10 +84,10 @@ func serve(ctx context.Context, l net.Listener, h http.Handler) error {
 
 // newServer returns a server with timeouts and a limit for the size of headers.
 func newServer(h http.Handler) *http.Server {
-	return &http.Server{
+	return connlimit.ConfigureServer(&http.Server{
 		Handler: h, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
 		WriteTimeout: 10 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
-	}
+	})
 }
 
 // family is the status of one IP family.

@@ -126,7 +126,7 @@ func (s *Services) openAll() {
 		c.failed, c.server = false, newServer(c)
 		server := c.server
 		s.wg.Go(func() {
-			if err := server.Serve(s.clients.Listen(l)); !errors.Is(err, http.ErrServerClosed) {
+			if err := server.Serve(connlimit.ListenHTTP(s.clients.Listen(l), nil)); !errors.Is(err, http.ErrServerClosed) {
 				slog.Error("cannot serve a service's health check", "service", c.name, "err", err)
 			}
 		})

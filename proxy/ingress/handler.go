@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"skiff/internal/connlimit"
 	"skiff/internal/ingressconfig"
 )
 
@@ -71,6 +72,7 @@ func (x *exchange) handle() {
 		return
 	}
 	defer x.s.requests.release(x.client, x.route.Source.Namespace)
+	defer connlimit.Exempt(x.r)()
 	if x.redirectToHTTPS() || x.answerPreflight() || x.requirePassword() || x.failWith(x.route.Error) || x.redirect() || x.rejectLargeBody() {
 		return
 	}

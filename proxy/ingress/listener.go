@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/pires/go-proxyproto"
+
+	"skiff/internal/connlimit"
 )
 
 // Limits for clients.
@@ -61,7 +63,6 @@ func (l *listener) run(ctx context.Context) {
 	connections, closeConnections := context.WithCancel(context.WithoutCancel(ctx))
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
-	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	server := &http.Server{
 		Handler: l, Protocols: protocols, ErrorLog: l.s.errorLog, BaseContext: func(net.Listener) context.Context { return connections },
@@ -73,6 +74,7 @@ func (l *listener) run(ctx context.Context) {
 	}
 	// Not Shutdown, which drops the connections whose first request has not been read yet.
 	defer context.AfterFunc(l.retired, func() { server.SetKeepAlivesEnabled(false) })()
+	connlimit.ConfigureServer(server)
 	var running sync.WaitGroup
 	running.Go(func() { _ = server.Serve(preparedListener{l}) }) // returns when the port is closed
 	running.Go(func() { l.accept(connections, &running) })
@@ -104,7 +106,7 @@ func (l *listener) accept(ctx context.Context, running *sync.WaitGroup) {
 
 // prepare handles what precedes HTTP.
 func (l *listener) prepare(ctx context.Context, conn net.Conn) {
-	socket, t := conn, l.s.table.Load()
+	socket, t := conn.(*connlimit.Conn), l.s.table.Load()
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
 	_, peer := t.nodes.peerOf(conn.RemoteAddr().String())
 	admitted := peer.passes(t.ports[l.port].Access)
@@ -116,7 +118,7 @@ func (l *listener) prepare(ctx context.Context, conn net.Conn) {
 	}
 	if t.hasStreams[l.port] {
 		var name string
-		name, conn = peekServerName(conn)
+		_ = socket.Handshake(func() error { name, conn = peekServerName(conn); return nil })
 		if h := t.streamHost(l.port, name); h != nil {
 			if admitted || t.admits(t.ports[l.port], conn) {
 				l.s.forwardStream(ctx, conn, h)
@@ -129,7 +131,7 @@ func (l *listener) prepare(ctx context.Context, conn net.Conn) {
 		conn = tls.Server(conn, l.tls)
 	}
 	select {
-	case l.prepared <- conn:
+	case l.prepared <- socket.HTTP(conn):
 	case <-l.closed:
 		socket.Close()
 	}

@@ -7,10 +7,13 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
+	"skiff/internal/connlimit"
 	"skiff/internal/ingressconfig"
 )
 
@@ -56,7 +59,13 @@ func (t transports) send(r *http.Request, p ingressconfig.Protocol, to endpoint)
 	if p == ingressconfig.HTTPS || p == ingressconfig.H2 {
 		r.URL.Scheme = "https"
 	}
-	return cmp.Or(t[p], t[ingressconfig.HTTP]).RoundTrip(r)
+	head := &responseHead{client: connlimit.FromContext(r.Context())}
+	if p != ingressconfig.H2C && p != ingressconfig.H2 { // whose connections only have one unfinished head
+		r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: head.watch}))
+	}
+	resp, err := cmp.Or(t[p], t[ingressconfig.HTTP]).RoundTrip(r)
+	head.finish(r.Context(), resp)
+	return resp, err
 }
 
 // connectTimeoutKey is the context key for a time.Duration.
@@ -73,14 +82,24 @@ func (s *server) dial(ctx context.Context, network, address string) (net.Conn, e
 	if err != nil {
 		return nil, dialError{err}
 	}
-	return backendConn{conn}, nil
+	return &backendConn{Conn: conn}, nil
 }
 
 // backendConn reports errors of writes late. A backend may respond, for example with 413, and close the connection without
 // reading the body. The transport returns whichever it sees first, the response or the error.
-type backendConn struct{ net.Conn }
+type backendConn struct {
+	net.Conn
+	// head is that of the latest request, nil if there is none.
+	head atomic.Pointer[responseHead]
+}
 
-func (c backendConn) Write(p []byte) (int, error) {
+func (c *backendConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.head.Load().received(n)
+	return n, err
+}
+
+func (c *backendConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	if errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
 		time.Sleep(100 * time.Millisecond)
@@ -89,7 +108,7 @@ func (c backendConn) Write(p []byte) (int, error) {
 }
 
 // CloseWrite passes on the end of a stream.
-func (c backendConn) CloseWrite() error { return closeWrite(c.Conn) }
+func (c *backendConn) CloseWrite() error { return closeWrite(c.Conn) }
 
 // buffers are for copying bodies.
 var buffers = &bufferPool{sync.Pool{New: func() any { return new(buffer) }}}

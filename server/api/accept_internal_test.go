@@ -1,6 +1,10 @@
 package api
 
-import "testing"
+import (
+	"testing"
+
+	"skiff/internal/connlimit"
+)
 
 // TestMaxClientConns checks that clients without a certificate cannot use all files that the process
 // can open.
@@ -11,9 +15,9 @@ func TestMaxClientConns(t *testing.T) {
 		openFiles uint64
 		want      int
 	}{
-		{"little memory", 100 * connSize, 1 << 20, 100},
-		{"few files", 100_000 * connSize, 4096, 2048},
-		{"no limit", 100 * connSize, 1<<64 - 1, 100},
+		{"little memory", 100 * connlimit.ConnSize, 1 << 20, 100},
+		{"few files", 100_000 * connlimit.ConnSize, 3072, 1024},
+		{"no limit", 100 * connlimit.ConnSize, 1<<64 - 1, 100},
 	} {
 		if got := maxClientConns(tt.memory, tt.openFiles); got != tt.want {
 			t.Errorf("%s: %d, want %d", tt.name, got, tt.want)

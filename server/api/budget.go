@@ -2,11 +2,11 @@ package api
 
 import (
 	"net/http"
-	"strings"
 	"sync"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"skiff/internal/connlimit"
 	"skiff/server/registry"
 )
 
@@ -163,9 +163,8 @@ const (
 	// to a container or service, which copies in both directions.
 	watchSize  = 16 << 10
 	streamSize = 96 << 10
-	// fieldSize is the approximate overhead of a header, a query parameter or a selector term, in
-	// addition to its text.
-	fieldSize = 160
+	// proxySize is what the head of a pod's response can take.
+	proxySize = connlimit.HeadGrowth * registry.MaxProxiedHead
 )
 
 // reserveLasting reserves memory that a long-running request keeps until it ends.
@@ -178,20 +177,12 @@ func (c *call) reserveLasting(n int64) error {
 }
 
 // headSize returns the approximate memory use of a parsed request line and headers.
-func headSize(r *http.Request) int64 {
-	n := 2*len(r.RequestURI) + fieldSize*strings.Count(r.URL.RawQuery, "&")
-	for name, values := range r.Header {
-		for _, v := range values {
-			n += fieldSize + len(name) + len(v)
-		}
-	}
-	return int64(n)
-}
+func headSize(r *http.Request) int64 { return int64(connlimit.HeadSize(r.RequestURI, r.Header)) }
 
 // selectorSize returns the approximate memory use of a watch's selectors, including the URL that
 // they were parsed from.
 func selectorSize(r *http.Request, opts *listOptions) int64 {
-	return int64(2*len(r.RequestURI) + fieldSize*(countTerms(opts.LabelSelector)+countTerms(opts.FieldSelector)))
+	return int64(2*len(r.RequestURI) + connlimit.FieldSize*(countTerms(opts.LabelSelector)+countTerms(opts.FieldSelector)))
 }
 
 // eventCopies is the approximate number of copies of an object in memory while its event is encoded

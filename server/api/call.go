@@ -30,11 +30,6 @@ import (
 
 // call is the state of one request while the server handles it.
 type call struct {
-	// conn is the connection of an HTTP/2 request, nil for others.
-	conn *connection
-	// anonymous is nil unless the request counts as a connection.
-	anonymous []anonymousStream
-
 	s     *Server
 	w     http.ResponseWriter
 	r     *http.Request

@@ -4,7 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"net"
-	"net/netip"
+	"net/http"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -48,14 +48,20 @@ type connection struct {
 	net.Conn
 	all  *clientConns
 	cert *x509.Certificate
-	// limiter counts the connection until the client presents a certificate of the cluster.
-	limiter *connlimit.Limiter
-	from    netip.Addr
 
 	// lastEvent is the revision of the last event that a watch has sent.
 	lastEvent atomic.Int64
 	// repeated is set if several watches have sent that event, until the next write.
 	repeated atomic.Bool
+}
+
+// connectionOf returns the connection of an HTTP/2 request, nil for others.
+func connectionOf(r *http.Request) *connection {
+	if counted := connlimit.FromContext(r.Context()); counted != nil && r.ProtoMajor == 2 {
+		conn, _ := counted.Conn.(*connection)
+		return conn
+	}
+	return nil
 }
 
 // noteEvent is called by a watch before it sends the event of a revision.
@@ -95,7 +101,6 @@ func (c *connection) Close() error {
 	c.all.mu.Lock()
 	delete(c.all.open, c)
 	c.all.mu.Unlock()
-	c.limiter.Remove(c.from, c)
 	return c.Conn.Close()
 }
 

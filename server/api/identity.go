@@ -48,14 +48,12 @@ func (c *call) askAuthenticator() error {
 		if err != nil {
 			c.s.cfg.Logger.Debug("request not authenticated", "path", c.r.URL.Path, "err", err)
 		}
-		c.countAnonymous()
 		c.closeHTTP2()
 		return unauthenticated(err)
 	}
 	removeTokens(c.r.Header)
 	c.setUser(resp.User)
 	if resp.User.GetName() == user.Anonymous {
-		c.countAnonymous()
 		c.closeHTTP2()
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apiserver/pkg/authentication/user"
 
+	"skiff/internal/connlimit"
 	"skiff/internal/linger"
 )
 
@@ -50,11 +51,12 @@ func (c *call) spreadClients() {
 }
 
 // Serve serves HTTP/2 and HTTP/1.1 over TLS on l until ctx is done. If tlsConfig is nil, it serves
-// HTTP/1.1 without TLS. When ctx is done, it stops accepting connections, ends watches, waits for
+// them without TLS. When ctx is done, it stops accepting connections, ends watches, waits for
 // the other requests and returns nil.
 func (s *Server) Serve(ctx context.Context, l net.Listener, tlsConfig *tls.Config) error {
 	srv := &http.Server{
 		Handler:           s,
+		Protocols:         &http.Protocols{},
 		ReadHeaderTimeout: 32 * time.Second, // against clients that send headers very slowly
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeader,
@@ -65,18 +67,15 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, tlsConfig *tls.Confi
 			WriteByteTimeout:     stalledWriteTimeout,
 			// A larger table is useless: each response has its own Audit-Id, which fills the table.
 			MaxEncoderHeaderTableSize:     1 << 10,
-			MaxReadFrameSize:              1 << 17,
+			MaxReadFrameSize:              16 << 10,
 			MaxReceiveBufferPerStream:     256 << 10,
 			MaxReceiveBufferPerConnection: 1 << 20,
 		},
 	}
-	l = linger.Listen(l)
-	var secure *acceptor
-	if tlsConfig != nil {
-		srv.TLSConfig = tlsConfig.Clone()
-		secure = newAcceptor(l, srv, srv.TLSConfig, s)
-		l = secure
-	}
+	srv.Protocols.SetHTTP1(true)
+	srv.Protocols.SetUnencryptedHTTP2(true)
+	connlimit.ConfigureServer(srv)
+	l = newAcceptor(linger.Listen(l), tlsConfig, s)
 	failed := make(chan error, 1)
 	go func() { failed <- srv.Serve(l) }()
 	select {
@@ -89,9 +88,6 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, tlsConfig *tls.Confi
 	defer cancel()
 	if err := srv.Shutdown(drain); err != nil {
 		_ = srv.Close()
-	}
-	if secure != nil {
-		secure.drain(drain)
 	}
 	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
 		return err

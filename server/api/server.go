@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"skiff/internal/connlimit"
 	"skiff/server/flowcontrol"
 	"skiff/server/registry"
 )
@@ -95,17 +96,18 @@ func names(resources []*registry.Resource) []schema.GroupResource {
 
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if stream := s.serve(w, r, nil); stream != nil {
+	if stream := s.serve(w, r); stream != nil {
+		stream.conn = connectionOf(r)
+		defer connlimit.Exempt(r)() // it counts in the lasting budget
 		stream.run(r)
 	}
 }
 
 // serve handles a request. For a watch, it returns the stream, which the caller must run.
-func (s *Server) serve(w http.ResponseWriter, r *http.Request, conn *connection) *stream {
-	c := &call{s: s, r: r, conn: conn, start: s.cfg.Now()}
+func (s *Server) serve(w http.ResponseWriter, r *http.Request) *stream {
+	c := &call{s: s, r: r, start: s.cfg.Now()}
 	c.rec.ResponseWriter = w
 	c.w = &c.rec
-	defer c.releaseAnonymous()
 	defer c.finish()
 	if err := s.chain(c); err != nil {
 		c.fail(err)
@@ -120,7 +122,6 @@ func (s *Server) chain(c *call) error {
 		return err
 	}
 	if c.isForDashboard() {
-		c.countAnonymous()
 		s.cfg.Dashboard.ServeHTTP(c.w, c.r)
 		return nil
 	}

@@ -61,7 +61,11 @@ func (c *call) connect() error {
 	if c.values.Has("dryRun") {
 		return apierrors.NewBadRequest("dryRun is not supported")
 	}
-	if err := c.reserveLasting(streamSize + headSize(c.r)); err != nil {
+	size := streamSize + headSize(c.r)
+	if c.info.Subresource == "proxy" && c.info.Resource != "nodes" {
+		size += proxySize
+	}
+	if err := c.reserveLasting(size); err != nil {
 		return err
 	}
 	path := strings.Join(c.info.Parts[3:], "/")

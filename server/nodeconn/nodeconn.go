@@ -19,6 +19,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 
 	"skiff/internal/pki"
+	"skiff/server/registry"
 	"skiff/server/registry/core"
 )
 
@@ -27,8 +28,6 @@ const (
 	dialTimeout = 10 * time.Second
 	// idleTimeout is how long an unused connection to a node is kept.
 	idleTimeout = 90 * time.Second
-	// maxHeader is the maximum size in bytes of a response's headers. They come from pods and nodes.
-	maxHeader = 256 << 10
 	// maxTransports is the maximum number of nodes whose transports are cached.
 	maxTransports = 256
 )
@@ -150,7 +149,7 @@ func newTransport(dial func(ctx context.Context, network, address string) (net.C
 		// Without this, requests to a node that does not respond would hang.
 		TLSHandshakeTimeout: dialTimeout,
 
-		MaxResponseHeaderBytes: maxHeader,
+		MaxResponseHeaderBytes: registry.MaxProxiedHead,
 	}
 }
 

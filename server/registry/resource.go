@@ -235,6 +235,9 @@ type Reader interface {
 	List(ctx context.Context, resource schema.GroupResource, namespace string) ([]Object, error)
 }
 
+// MaxProxiedHead limits the head of a response that a pod or a node sends through Subresource.Connect, in bytes.
+const MaxProxiedHead = 32 << 10
+
 // Subresource defines one subresource. Exactly one of Update, Scale, Create and Connect is set.
 type Subresource struct {
 	// Name is the path element, for example "status", "scale" or "log".

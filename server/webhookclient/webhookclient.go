@@ -63,7 +63,7 @@ func New(c *admissionv1.WebhookClientConfig, services Services) (*Client, error)
 	// A non-nil TLSNextProto disables HTTP/2, which would send all requests to one endpoint.
 	transport := &http.Transport{
 		TLSClientConfig: conf, IdleConnTimeout: idleTime, MaxIdleConnsPerHost: 4, TLSHandshakeTimeout: 10 * time.Second,
-		TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
+		TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{}, MaxResponseHeaderBytes: 64 << 10,
 	}
 	// Do not follow redirects, because they could lead anywhere.
 	client := &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}

@@ -175,12 +175,18 @@ func forgetPeak(t *testing.T, h *host.Host) {
 
 func peakMemory(t *testing.T, h *host.Host) int {
 	t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.PID()))
+	return statusField(t, h.PID(), "VmHWM")
+}
+
+// statusField returns an amount of memory in /proc/PID/status, in bytes.
+func statusField(t *testing.T, pid int, name string) int {
+	t.Helper()
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(status)) {
-		if value, ok := strings.CutPrefix(line, "VmHWM:"); ok {
+		if value, ok := strings.CutPrefix(line, name+":"); ok {
 			n, err := strconv.Atoi(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(value), "kB")))
 			if err != nil {
 				t.Fatal(err)

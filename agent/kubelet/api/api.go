@@ -145,21 +145,20 @@ const (
 // Serve serves the API on l until ctx is canceled. It then closes open streams.
 func Serve(ctx context.Context, l net.Listener, s *Server) error {
 	cfg := &s.cfg
+	secure := cfg.TLS.Apply(&tls.Config{
+		GetCertificate: cfg.Certificate,
+		// Certificates are verified per request, so that changed CAs apply at once.
+		ClientAuth: tls.RequestClientCert,
+		NextProtos: []string{"http/1.1"}, // which upgrades need
+	})
 	srv := &http.Server{
-		Handler: s,
-		TLSConfig: cfg.TLS.Apply(&tls.Config{
-			GetCertificate: cfg.Certificate,
-			// Certificates are verified per request, so that changed CAs apply at once.
-			ClientAuth: tls.RequestClientCert,
-		}),
+		Handler:           s,
 		ReadHeaderTimeout: 30 * time.Second,
 		MaxHeaderBytes:    maxHeader,
 		IdleTimeout:       2 * time.Minute,
-		// Upgrades need HTTP/1.1.
-		TLSNextProto: map[string]func(*http.Server, *tls.Conn, http.Handler){},
-		ConnState:    linger.ConnState,
-		ErrorLog:     slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
-		BaseContext:  func(net.Listener) context.Context { return ctx },
+		ConnState:         linger.ConnState,
+		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
+		BaseContext:       func(net.Listener) context.Context { return ctx },
 	}
 	done := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -170,7 +169,7 @@ func Serve(ctx context.Context, l net.Listener, s *Server) error {
 			srv.Close()
 		}
 	})
-	err := srv.ServeTLS(connlimit.Listen(linger.Listen(l), maxConns), "", "")
+	err := connlimit.ConfigureServer(srv).Serve(connlimit.ListenHTTP(connlimit.Listen(linger.Listen(l), maxConns), secure))
 	if !stop() {
 		<-done
 	}

@@ -33,7 +33,7 @@ const (
 	maxOutput = 10 << 10
 	// maxHeader limits a response's headers in bytes. By default, HTTP allows 10 MiB and gRPC 16 MiB,
 	// which pods could make this process read every second.
-	maxHeader    = 64 << 10
+	maxHeader    = 16 << 10
 	userAgent    = "kube-probe/1.37"
 	maxRedirects = 10
 	// runtimeTimeout is the time that the runtime may take to start a command.

@@ -8,10 +8,12 @@ import (
 	"net/url"
 
 	"k8s.io/apimachinery/pkg/util/proxy"
+
+	"skiff/server/registry"
 )
 
 // maxUpgradeHeader is the maximum size in bytes of a response to an upgrade.
-const maxUpgradeHeader = 64 << 10
+const maxUpgradeHeader = registry.MaxProxiedHead
 
 // upgradable returns a URL and a transport for upgrades to target, which is a pod or node. Upstream's
 // handlers read the response's header without a limit, so that a pod could use up the API server's
