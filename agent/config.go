@@ -83,6 +83,7 @@ func (c *Config) mark(dir *datadir.Dir, authority string, info clusterinfo.Info)
 // nodeConfig returns the node's configuration with its initial addresses.
 func (c *Config) nodeConfig(ips []netip.Addr, info clusterinfo.Info) node.Config {
 	cfg := c.Node.ConfigFor(c.DataDir, c.NodeName, ips, info)
+	cfg.OnTrial = c.Upgrader.OnTrial()
 	if c.NodeAPIAddress.IsValid() {
 		cfg.Kubelet.BindAddress = c.NodeAPIAddress.String()
 	}

@@ -45,7 +45,7 @@ func (c *Config) nodeConfig(ips []netip.Addr) node.Config {
 	options := c.Node
 	options.TLS = c.API.TLS
 	cfg := options.ConfigFor(c.DataDir, c.NodeName, ips, c.clusterInfo())
-	cfg.ReservedPorts = c.reservedPorts()
+	cfg.ReservedPorts, cfg.OnTrial = c.reservedPorts(), c.Upgrader.OnTrial()
 	cfg.Proxy.DisableServices = c.Disabled("proxy")
 	cfg.DisableProxy = cfg.Proxy.DisableServices && cfg.Proxy.DisableDNS
 	return cfg

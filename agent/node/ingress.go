@@ -33,7 +33,7 @@ func (n *Node) newIngress(factory informers.Factory) *ingress.Proxy {
 	in, name := instance.Of(n.cfg.DataDir), n.cfg.Kubelet.NodeName
 	cfg := ingress.Config{
 		NodeName: name, EndpointSlices: factory.EndpointSlices().Informer(), ServiceCIDRs: n.cfg.Proxy.ServiceCIDRs, Logger: n.cfg.Logger,
-		Dir: ingressDir(in), Limits: newIngressLimits(in),
+		Dir: ingressDir(in), Limits: newIngressLimits(in), OnTrial: n.cfg.OnTrial,
 		Warn: func(reason, message string) {
 			n.warn(&corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: name, UID: types.UID(name)}, reason, message)
 		},

@@ -62,6 +62,8 @@ type Config struct {
 	MTU     int
 	// ReservedPorts is the result of the function ReservedPorts for the cluster.
 	ReservedPorts []corev1.ContainerPort
+	// OnTrial means that an upgrade is trying this version, and may return to the old one.
+	OnTrial bool
 	// Saved is nil on a server, which does not depend on another box.
 	Saved  Saved
 	Logger *slog.Logger

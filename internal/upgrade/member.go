@@ -63,8 +63,8 @@ func New(cfg Config) *Member {
 	return m
 }
 
-// onTrial reports whether the old version has started this process, and watches it.
-func (m *Member) onTrial() bool { return m.cfg.Executable == m.candidate }
+// OnTrial reports whether the old version has started this process, and watches it. m may be nil.
+func (m *Member) OnTrial() bool { return m != nil && m.cfg.Executable == m.candidate }
 
 // runs reports whether path is the executable of this process.
 func (m *Member) runs(path string) bool { return isFile(path, m.running) }
@@ -154,9 +154,9 @@ func (m *Member) state() State {
 	switch r := m.readRecord(); {
 	case m.Restarting():
 		s.Phase = Restarting
-	case m.onTrial() && m.runs(m.program):
+	case m.OnTrial() && m.runs(m.program):
 		s.Phase = Accepted
-	case m.onTrial():
+	case m.OnTrial():
 		s.Phase = Trying
 	case r.Phase == Prepared && exists(m.candidate):
 		s.Phase, s.Target = Prepared, r.To

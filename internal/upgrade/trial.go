@@ -35,7 +35,7 @@ var errStopped = errors.New("stopped")
 // accepts it, this process becomes the new executable, and Resume does not return. If it fails, or there is
 // nothing to do, the caller starts the server or agent, unless stopped is set or there is an error.
 func (m *Member) Resume(ctx context.Context, watching func(version string)) (stopped bool, err error) {
-	if m.onTrial() || !exists(m.recordPath()) {
+	if m.OnTrial() || !exists(m.recordPath()) {
 		return false, nil
 	}
 	lock := m.lock()
@@ -165,7 +165,7 @@ func (m *Member) exitReason(ended *os.ProcessState) error {
 // process, so that neither an init system nor a shell notices. A process on trial returns instead, and must
 // exit.
 func (m *Member) Restart() error {
-	if m.onTrial() {
+	if m.OnTrial() {
 		return nil
 	}
 	return m.exec()

@@ -60,10 +60,11 @@ type child struct {
 	open sync.WaitGroup
 
 	// mu protects the rest.
-	mu sync.Mutex
-	// secrets is nil until the first commit.
+	mu      sync.Mutex
 	secrets map[string]*corev1.Secret
 	ports   map[uint16]*port
+	// outlives means that it has a configuration with which it may go on without Skiff.
+	outlives bool
 }
 
 // port is a port that the process listens on.
@@ -91,6 +92,7 @@ func runChild(ctx context.Context, args []string, drop func(string, confine.User
 	c := &child{out: newReplier(), ports: map[uint16]*port{}}
 	slog.SetDefault(c.out.logger())
 	c.server = newServer(Config{Logger: slog.Default()})
+	memory.StartGCPacer()
 	debug.SetMemoryLimit(memoryLimit() / 4 * 3) // the rest is for the executable and the kernel's buffers
 	_ = os.WriteFile("/proc/self/comm", []byte(ProcessName), 0)
 	_ = memory.Release() // what the initialization of all of Skiff's packages has left; it only costs memory

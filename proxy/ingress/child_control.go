@@ -28,8 +28,8 @@ func (c *child) obey(ctx context.Context, control *net.UnixListener) error {
 			return err
 		}
 		err = c.session(ctx, conn.(*net.UnixConn))
-		if c.secrets == nil { // only this goroutine writes it
-			return fmt.Errorf("there is no configuration: %w", err)
+		if !c.outlives { // only this goroutine writes it
+			return fmt.Errorf("the connection to Skiff has ended: %w", err)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func (c *child) commit(ctx context.Context, o *commitCommand, next *staged) erro
 		secrets[name], list = secret, append(list, secret)
 	}
 	c.out.setDebug(o.Debug)
-	c.secrets = secrets
+	c.secrets, c.outlives = secrets, !o.Transient
 	c.load(list)
 	c.endpoints.retain(o.Services)
 

@@ -133,8 +133,9 @@ func forgeryCheck(cfg Config) func(*discoveryv1.Endpoint) bool {
 type feed struct {
 	*link
 	// sent is the outline of the last commit, and ports are those that the process listens on.
-	sent  *outline
-	ports map[uint16]bool
+	sent      *outline
+	ports     map[uint16]bool
+	transient bool
 }
 
 // update sends what has changed. changed has the services whose slices may have.
@@ -179,6 +180,7 @@ func (f *feed) commit(o *outline, sockets map[uint16]*os.File, debug bool) error
 	}
 	f.sent, f.ports = o, ports
 	return f.call(command{Commit: &commitCommand{
-		Secrets: slices.Collect(maps.Keys(o.secrets)), Services: slices.Collect(maps.Keys(o.services)), Ports: slices.Collect(maps.Keys(ports)), Debug: debug,
+		Secrets: slices.Collect(maps.Keys(o.secrets)), Services: slices.Collect(maps.Keys(o.services)), Ports: slices.Collect(maps.Keys(ports)),
+		Debug: debug, Transient: f.transient,
 	}})
 }

@@ -41,6 +41,9 @@ type Config struct {
 	ReportUnavailable func(ctx context.Context, ports []uint16) error
 	// Warn records an event about the node.
 	Warn func(reason, message string)
+	// OnTrial means that an older version may return, which may be one that knows nothing of the process. Unless that has left one,
+	// the process then ends with this Skiff, or it would keep the ports with its old routes for ever.
+	OnTrial bool
 	// Dir has the files of the processes. It is created when it is needed, and need not survive a reboot.
 	Dir    string
 	Limits Limits

@@ -31,6 +31,7 @@ func (s *supervisor) adopt(ctx context.Context) error {
 	}
 	if len(found) == 0 {
 		_ = s.cfg.Limits.Remove() // kills a process whose files were deleted, which would keep the ports
+		s.transient = s.cfg.OnTrial
 		return nil
 	}
 	i := slices.IndexFunc(found, func(p *process) bool { return !p.isRetired() && !p.hasExited() })
@@ -65,7 +66,10 @@ func (s *supervisor) adopt(ctx context.Context) error {
 // attach makes a process the current one, also if that fails. It takes the sockets that the process listens on, and limits it.
 func (s *supervisor) attach(ctx context.Context, p *process, conn *net.UnixConn) error {
 	r := &running{process: p, since: time.Now(), oomKills: s.cfg.Limits.OOMKills()}
-	r.feed = feed{link: newLink(ctx, conn, s.patience, s.log), sent: &outline{}, ports: map[uint16]bool{}}
+	r.feed = feed{link: newLink(ctx, conn, s.patience, s.log), sent: &outline{}, ports: map[uint16]bool{}, transient: s.transient}
+	if s.transient {
+		p.forbidAdoption()
+	}
 	s.current = r
 	err := r.await(func(m received) bool {
 		taken := s.sockets[m.Port] == nil && listensOn(m.socket, m.Port)

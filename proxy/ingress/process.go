@@ -226,10 +226,15 @@ func (p *process) signal(signal syscall.Signal) {
 	}
 }
 
-// retire tells the process that another one has taken over, and makes sure that no Skiff adopts it.
+// retire tells the process that another one has taken over.
 func (p *process) retire() {
-	_ = os.Remove(p.path(controlFile)) // it may have been retired before
+	p.forbidAdoption()
 	p.signal(retireSignal)
+}
+
+// forbidAdoption makes the next Skiff take it for a retired one.
+func (p *process) forbidAdoption() {
+	_ = os.Remove(p.path(controlFile)) // it may have been retired before
 }
 
 func (p *process) isRetired() bool {

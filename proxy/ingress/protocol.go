@@ -46,6 +46,8 @@ type commitCommand struct {
 	Ports    []uint16 `json:"ports"`
 	// Debug asks for a log line for each request.
 	Debug bool `json:"debug"`
+	// Transient makes the process exit when this connection ends.
+	Transient bool `json:"transient"`
 }
 
 // reply is a message from the process, which may be an attacker's. It has one field.

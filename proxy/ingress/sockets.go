@@ -5,14 +5,37 @@ import (
 	"errors"
 	"net"
 	"os"
+	"runtime"
 	"strconv"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/confine"
 )
 
-// openPort returns a socket that listens on a port of all addresses.
-func openPort(ctx context.Context, port uint16) (*os.File, error) {
+// openPort returns a socket that listens on a port of all addresses. It belongs to the group of the proxy's process, because that
+// could shut it down and connect with it, and package fence knows a socket by the group that has made it.
+func openPort(ctx context.Context, port uint16) (socket *os.File, err error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if unix.Gettid() == os.Getpid() {
+		// With another group, the first thread would lose the signal that ends a trial whose parent has died.
+		var other sync.WaitGroup
+		other.Go(func() { socket, err = openPort(ctx, port) })
+		other.Wait()
+		return socket, err
+	}
+	if dumpable, _ := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0); dumpable == 1 {
+		defer unix.Prctl(unix.PR_SET_DUMPABLE, 1, 0, 0, 0) // the kernel resets it
+	}
+	own, _ := unix.SetfsgidRetGid(int(confine.NewUser().GID)) // reports no errors
+	defer unix.Setfsgid(own)
+	return listenOn(ctx, port)
+}
+
+func listenOn(ctx context.Context, port uint16) (*os.File, error) {
 	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		return raw.Control(func(fd uintptr) {
 			// Connections inherit the option. Without it, they only end when they are displaced.

@@ -45,6 +45,8 @@ type supervisor struct {
 	// current is nil while no process runs. previous is one of another executable, which serves until current does.
 	current  *running
 	previous *process
+	// transient means that processes end with this Skiff; see Config.OnTrial.
+	transient bool
 	// retired are the processes that only finish their connections.
 	retired []*process
 	// failures counts those in a row. No process is started before notBefore.

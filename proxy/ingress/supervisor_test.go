@@ -1,17 +1,19 @@
 package ingress
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	ossignal "os/signal"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -28,7 +31,12 @@ import (
 	"skiff/internal/atomicfile"
 	"skiff/internal/confine"
 	"skiff/internal/ingressconfig"
+	"skiff/internal/netnstest"
+	"skiff/proxy/ingress/fence"
 )
+
+// No test gets the first thread, from which openPort would move to one outside of the test's network namespace.
+func init() { runtime.LockOSThread() }
 
 func TestMain(m *testing.M) {
 	if os.Args[0] != ProcessName {
@@ -170,6 +178,25 @@ func (n *node) stream() (conn net.Conn, check func()) {
 	}
 }
 
+// upload begins a request of HTTP/2. After its body is closed, check fails unless it has succeeded.
+func (n *node) upload() (body io.Closer, check func()) {
+	transport := &http.Transport{Protocols: &http.Protocols{}}
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	reader, writer := io.Pipe()
+	result := make(chan string, 1)
+	go func() {
+		resp, err := (&http.Client{Transport: transport}).Post("http://"+n.plain, "text/plain", reader)
+		if err == nil {
+			defer resp.Body.Close()
+			_, err = io.Copy(io.Discard, resp.Body)
+		}
+		result <- fmt.Sprint(resp, " error: ", err)
+	}()
+	_, err := writer.Write(make([]byte, 2*receiveWindow)) // more than it can send before the proxy has accepted the connection
+	n.must(err)
+	return writer, func() { n.Helper(); n.expect(<-result, "200 OK", "error: <nil>") }
+}
+
 func TestAdoption(t *testing.T) {
 	n := newNode(t)
 	_, stop := n.start(patience)
@@ -209,7 +236,7 @@ func TestReplacement(t *testing.T) {
 	_, stop := n.start(patience)
 	old := n.awaitUp(0)
 	stream, check := n.stream()
-	silent, _ := n.dial("")
+	upload, checkUpload := n.upload()
 	stop()
 	paths, _ := filepath.Glob(filepath.Join(n.cfg.Dir, "*", recordFile))
 	var r record
@@ -234,11 +261,57 @@ func TestReplacement(t *testing.T) {
 	n.start(patience)
 	n.awaitUp(old)
 	check()
-	fmt.Fprint(silent, "GET / HTTP/1.1\r\nHost: h\r\n\r\n")
-	n.expect(n.read(bufio.NewReader(silent)), "200 OK")
-	silent.Close()
+	upload.Close()
+	checkUpload()
 	stream.Close()
 	n.await("the old process exits after its connections", func() bool { _, err := os.Stat(paths[0]); return err != nil && startTime(old) == 0 })
+}
+
+// TestTrial checks that a version that is only being tried leaves no process to one that has none.
+func TestTrial(t *testing.T) {
+	n := newNode(t)
+	n.cfg.OnTrial = true
+	_, stop := n.start(patience)
+	stop()
+	n.await("the port is closed", func() bool {
+		conn, err := net.Dial("tcp", n.plain)
+		return err != nil || conn.Close() != nil
+	})
+
+	n.cfg.OnTrial = false
+	_, stop = n.start(patience)
+	_, check := n.stream()
+	stop()
+	n.cfg.OnTrial = true
+	_, stop = n.start(patience)
+	stop()
+	check()
+	if len(n.health.failures) > 0 {
+		t.Errorf("it counts failures: %v", n.health.failures)
+	}
+}
+
+// TestGroupOfPort checks that the fence applies to a listening socket that is turned into a connection.
+func TestGroupOfPort(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can change its group")
+	}
+	netnstest.Enter(t)
+	f := &fixture{T: t}
+	lo, err := netlink.LinkByName("lo")
+	f.must(err)
+	f.must(errors.Join(netlink.LinkSetUp(lo), fence.Apply("test", confine.NewUser().GID)))
+	bait, err := net.Listen("tcp", "127.0.0.1:5432")
+	f.must(err)
+	defer bait.Close()
+	socket, err := openPort(t.Context(), 8080)
+	f.must(err)
+	defer socket.Close()
+	fd := int(socket.Fd())
+	f.must(errors.Join(syscall.Shutdown(fd, syscall.SHUT_RDWR), syscall.SetNonblock(fd, false)))
+	if err := syscall.Connect(fd, &syscall.SockaddrInet6{Port: 5432, Addr: netip.MustParseAddr("::ffff:127.0.0.1").As16()}); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("connecting to loopback: %v", err)
+	}
 }
 
 func TestCrashLoop(t *testing.T) {

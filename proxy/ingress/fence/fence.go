@@ -1,12 +1,14 @@
 // Package fence keeps the ingress proxy's process from connecting to loopback and link-local addresses. Programs that
 // listen there, such as a database of the box or the metadata service of a cloud, trust whoever reaches them. The API
-// accepts no endpoints with such addresses, so only a proxy that was taken over would try.
+// accepts no endpoints with such addresses, so only a proxy that was taken over would try. Nor can it connect from the
+// ports 80 and 443, which servers for NFS take as proof of root.
 package fence
 
 import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
@@ -24,34 +26,42 @@ func Apply(name string, gid uint32) error {
 	// After NAT, to see where a packet really goes.
 	chain := conn.AddChain(&nftables.Chain{Table: table, Name: "output", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityFilter})
 	for _, text := range forbidden {
-		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: refuse(gid, netip.MustParsePrefix(text))})
+		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: refuse(gid, goesTo(netip.MustParsePrefix(text))...)})
 	}
+	privileged := &expr.Cmp{Op: expr.CmpOpLt, Register: 1, Data: binaryutil.BigEndian.PutUint16(1024)}
+	conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: refuse(gid, &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Len: 2}, privileged)})
 	if err := conn.Flush(); err != nil {
 		return fmt.Errorf("write the nftables table %s: %w", name, err)
 	}
 	return nil
 }
 
-// refuse returns a rule that rejects the first packet of a connection. Answers to clients with these addresses pass.
-func refuse(gid uint32, to netip.Prefix) []expr.Any {
+// refuse returns a rule that rejects the first packet of a connection if it meets conditions. Answers to clients pass.
+func refuse(gid uint32, conditions ...expr.Any) []expr.Any {
 	const flagsOffset, syn, ack = 13, 0x02, 0x10
+	return slices.Concat([]expr.Any{
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, is(unix.IPPROTO_TCP),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsOffset, Len: 1}, masked(syn | ack), is(syn),
+		&expr.Meta{Key: expr.MetaKeySKGID, Register: 1}, is(binaryutil.NativeEndian.PutUint32(gid)...),
+	}, conditions, []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})
+}
+
+func goesTo(to netip.Prefix) []expr.Any {
 	family, offset, size := byte(unix.NFPROTO_IPV4), uint32(16), uint32(net.IPv4len)
 	if to.Addr().Is6() {
 		family, offset, size = unix.NFPROTO_IPV6, 24, net.IPv6len
-	}
-	is := func(value ...byte) expr.Any { return &expr.Cmp{Register: 1, Data: value} }
-	masked := func(mask ...byte) expr.Any {
-		return &expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: uint32(len(mask)), Mask: mask, Xor: make([]byte, len(mask))}
 	}
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, is(family),
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: size},
 		masked(net.CIDRMask(to.Bits(), to.Addr().BitLen())...), is(to.Addr().AsSlice()...),
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, is(unix.IPPROTO_TCP),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsOffset, Len: 1}, masked(syn | ack), is(syn),
-		&expr.Meta{Key: expr.MetaKeySKGID, Register: 1}, is(binaryutil.NativeEndian.PutUint32(gid)...),
-		&expr.Reject{Type: unix.NFT_REJECT_TCP_RST},
 	}
+}
+
+func is(value ...byte) expr.Any { return &expr.Cmp{Register: 1, Data: value} }
+
+func masked(mask ...byte) expr.Any {
+	return &expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: uint32(len(mask)), Mask: mask, Xor: make([]byte, len(mask))}
 }
 
 // Remove removes the table, if it exists.

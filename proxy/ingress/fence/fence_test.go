@@ -32,10 +32,11 @@ func TestFence(t *testing.T) {
 	defer listener.Close()
 	const gid = 4242
 	// The group of a socket is that of its thread, which has the namespace.
+	var from *net.TCPAddr
 	refuses := func(group int, to string) bool {
 		must(unix.Setfsgid(group))
 		defer func() { must(unix.Setfsgid(0)) }()
-		conn, err := net.DialTCP("tcp", nil, net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(to), uint16(listener.Addr().(*net.TCPAddr).Port))))
+		conn, err := net.DialTCP("tcp", from, net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(to), uint16(listener.Addr().(*net.TCPAddr).Port))))
 		if err == nil {
 			conn.Close()
 		}
@@ -48,6 +49,10 @@ func TestFence(t *testing.T) {
 			t.Errorf("%s: refused for the group: %t, want %t; for another one: %t", to, own, want, other)
 		}
 	}
+	if from = (&net.TCPAddr{Port: 443}); !refuses(gid, "10.0.0.1") {
+		t.Error("it connects from a privileged port")
+	}
+	from = nil
 	must(errors.Join(Remove("test"), Remove("test")))
 	if refuses(gid, "127.0.0.1") {
 		t.Error("it still refuses after Remove")
