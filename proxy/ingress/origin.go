@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"math/rand/v2"
 	"net"
@@ -99,7 +98,7 @@ func (t *table) admits(port ingressconfig.Port, conn net.Conn) bool {
 // socketOf returns a connection as it was accepted, whatever a PROXY header says.
 func socketOf(conn net.Conn) net.Conn {
 	switch c := conn.(type) {
-	case *tls.Conn:
+	case interface{ NetConn() net.Conn }: // TLS, or the meter of connlimit
 		return socketOf(c.NetConn())
 	case *replayConn:
 		return socketOf(c.Conn)
