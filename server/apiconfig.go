@@ -3,8 +3,11 @@ package server
 import (
 	"fmt"
 
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
 	"skiff/internal/memory"
 	"skiff/internal/tlsconfig"
+	"skiff/server/registry"
 	"skiff/server/registry/builtin"
 )
 
@@ -19,6 +22,8 @@ type APIConfig struct {
 	MaxRequests, MaxMutatingRequests int
 	// GoawayChance is the probability that a request makes its client reconnect.
 	GoawayChance float64
+	// NamespaceMemory is what the objects of a namespace may take, in bytes; 0 means a share of the box's memory.
+	NamespaceMemory int64
 	// RuntimeConfig turns on beta APIs.
 	RuntimeConfig builtin.RuntimeConfig
 }
@@ -38,3 +43,21 @@ func (a *APIConfig) validate() (errs []error) {
 // clientMemory returns how much memory request bodies and lists may take: an eighth of the
 // box's memory, between 32 MiB and 1 GiB.
 func clientMemory() int64 { return min(1<<30, max(32<<20, memory.Total()/8)) }
+
+// allowances returns the limits for the objects of a namespace. Those that every node keeps have a lower one,
+// which does not grow with a large server unless the user says so: nodes can be much smaller.
+func (a *APIConfig) allowances() []registry.Allowance {
+	all, onNodes := a.NamespaceMemory, a.NamespaceMemory/2
+	if all == 0 {
+		all = max(32<<20, memory.Total()/8)
+		onNodes = min(all/2, 64<<20)
+	}
+	return []registry.Allowance{
+		{What: "Services, EndpointSlices and NetworkPolicies", Bytes: onNodes, Resources: []schema.GroupResource{
+			{Resource: "services"}, {Group: "discovery.k8s.io", Resource: "endpointslices"}, {Group: "networking.k8s.io", Resource: "networkpolicies"},
+		}},
+		// Events must neither displace other objects, nor be missing when they would explain why a namespace is full.
+		{What: "events", Bytes: all, Resources: []schema.GroupResource{{Resource: "events"}}},
+		{What: "objects", Bytes: all},
+	}
+}

@@ -248,7 +248,7 @@ func (cp *controlPlane) makeAPI() error {
 		Checks:        cp.checks(),
 		Paths:         cp.paths(published, joining, rights),
 		Dashboard:     cp.dashboard(),
-		ClientCAs:     p.Client.Pool, MaxMemory: clientMemory(),
+		ClientCAs:     p.Client.Pool, MaxMemory: clientMemory(), Allowances: cfg.API.allowances(),
 		Protocols: map[string]func(net.Conn){peertls.Protocol: cp.state.network.Handle, upgrade.Protocol: cp.state.network.Handle},
 		Profiling: cfg.API.Profiling, MaxReads: cfg.API.MaxRequests, MaxWrites: cfg.API.MaxMutatingRequests, GoawayChance: cfg.API.GoawayChance,
 		Logger: slog.Default(),

@@ -109,6 +109,19 @@ func (p *parser) credentialProviders() *provider.Providers {
 	return providers
 }
 
+// namespaceMemory returns bytes, 0 for the default.
+func (p *parser) namespaceMemory() int64 {
+	const flag = "namespace-memory"
+	if p.String(flag) == "" {
+		return 0
+	}
+	q, err := resource.ParseQuantity(p.String(flag))
+	if err != nil || q.CmpInt64(2<<20) < 0 || q.CmpInt64(1<<50) > 0 {
+		p.badf(flag, "invalid size %q; use one like 512Mi, and at least 2Mi", p.String(flag))
+	}
+	return q.Value()
+}
+
 // logSize returns the size in bytes at which logs are rotated.
 func (p *parser) logSize() int64 {
 	q, err := resource.ParseQuantity(p.String(flagLogMaxSize))

@@ -141,7 +141,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 		Admission:      p.admission(),
 		API: server.APIConfig{
 			TLS: p.tls(), Profiling: c.Bool("profiling"), GoawayChance: p.fraction("goaway-chance"), RuntimeConfig: p.runtimeConfig(),
-			MaxRequests: p.number("max-requests-inflight"), MaxMutatingRequests: p.number("max-mutating-requests-inflight"),
+			MaxRequests: p.number("max-requests-inflight"), MaxMutatingRequests: p.number("max-mutating-requests-inflight"), NamespaceMemory: p.namespaceMemory(),
 		},
 		WriteKubeconfig: c.String(flagWriteKubeconfig),
 		Witness:         c.Bool("witness"),

@@ -17,6 +17,7 @@ import (
 
 	"skiff/server/fieldmanager"
 	"skiff/server/registry"
+	"skiff/server/weight"
 )
 
 // configuration is the body of a server-side apply.
@@ -30,6 +31,9 @@ type configuration struct {
 // send JSON.
 func (p *patcher) decodeConfiguration() error {
 	if p.typ == types.ApplyCBORPatchType {
+		if err := p.c.weighCBOR(p.data); err != nil {
+			return err
+		}
 		js, err := cborToJSON(p.data)
 		if err != nil {
 			return fmt.Errorf("error decoding patch: %w", err)
@@ -38,7 +42,10 @@ func (p *patcher) decodeConfiguration() error {
 	}
 	js, isYAML := p.data, !json.Valid(p.data)
 	if isYAML {
-		var err error
+		err := p.c.weigh(weight.YAML(p.data), maxYAML)
+		if err != nil {
+			return err
+		}
 		if js, err = yamlToJSON(p.data); err != nil && bytes.HasPrefix(bytes.TrimSpace(p.data), []byte("{")) {
 			return fmt.Errorf("error decoding patch: error converting YAML to JSON: %w", err)
 		} else if err != nil {
@@ -46,6 +53,9 @@ func (p *patcher) decodeConfiguration() error {
 		}
 	}
 	if err := checkNesting(js); err != nil {
+		return err
+	}
+	if err := p.weighPatch(js); err != nil {
 		return err
 	}
 	p.c.record.Patch(js)

@@ -132,6 +132,23 @@ func (r *reservation) add(n int64) bool {
 	return true
 }
 
+// addOrAlone is like add, but lets a user's only request exceed the share, unless the total is used up already.
+// So the largest valid request is possible on the smallest box, one at a time.
+func (r *reservation) addOrAlone(n int64) bool {
+	if r.add(n) {
+		return true
+	}
+	b := r.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.users[r.user] > r.bytes || b.used-r.bytes > b.total {
+		return false
+	}
+	b.users[r.user] += n
+	b.used, r.bytes = b.used+n, r.bytes+n
+	return true
+}
+
 // resize changes the reservation to n bytes.
 func (r *reservation) resize(n int64) bool {
 	if n < r.bytes {

@@ -63,6 +63,8 @@ type call struct {
 	in     receivedBody
 	// transient and lasting are the request's reservations in the server's budgets.
 	transient, lasting reservation
+	// weight is that of the heaviest thing that the request has decoded.
+	weight int64
 	// stream is set for a watch. It takes over when the call returns.
 	stream *stream
 }

@@ -25,9 +25,6 @@ const (
 
 // cborToJSON converts a request body, so that the same limits and rules apply to it.
 func cborToJSON(data []byte) ([]byte, error) {
-	if decodedSize(data) > maxDecodedCBOR {
-		return nil, errors.New("the body has too many maps, arrays and values")
-	}
 	var content any
 	if err := cbor.Unmarshal(data, &content); err != nil {
 		return nil, err
@@ -39,13 +36,10 @@ func cborToJSON(data []byte) ([]byte, error) {
 	return js, err
 }
 
-// maxDecodedCBOR limits decodedSize. A definition of 1.5 MiB takes about 8 MiB.
-const maxDecodedCBOR = 48 << 20
-
 // decodedSize estimates the bytes that a document takes as Go values: a map is one byte long, but takes
 // hundreds. It does not detect invalid CBOR, which the decoder rejects.
 func decodedSize(data []byte) (size int) {
-	for len(data) > 0 && size <= maxDecodedCBOR {
+	for len(data) > 0 {
 		major, argument := data[0]&0xe0, uint64(data[0]&0x1f)
 		data = data[1:]
 		switch {

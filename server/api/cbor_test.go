@@ -82,7 +82,7 @@ func TestHostileCBOR(t *testing.T) {
 	f := newFixture(t, nil)
 	for name, body := range map[string]string{
 		"deep":           strings.Repeat("\x81", 5000) + "\x00",
-		"endless":        strings.Repeat("\x81", 1<<20),
+		"endless":        strings.Repeat("\x81", 1<<18),
 		"claimed length": "\x9a\x7f\xff\xff\xff",
 		"duplicate key":  "\xa2\x41a\x00\x41a\x00",
 	} {
@@ -91,7 +91,7 @@ func TestHostileCBOR(t *testing.T) {
 		}
 	}
 	maps := "\x99\x05\xdc" + strings.Repeat(strings.Repeat("\xa1\x60", 900)+"\xa0", 1500)
-	if code, text := do(t, f, http.MethodPost, configMapsPath, maps, "Content-Type", "application/cbor"); code != http.StatusBadRequest || !strings.Contains(text, "too many maps") {
+	if code, text := do(t, f, http.MethodPost, configMapsPath, maps, "Content-Type", "application/cbor"); code != http.StatusRequestEntityTooLarge || !strings.Contains(text, "too many items") {
 		t.Errorf("a million maps: got %d %.200s", code, text)
 	}
 }

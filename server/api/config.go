@@ -66,6 +66,8 @@ type Config struct {
 	// and streams keep, and to the connections of clients without a certificate of the cluster. The
 	// default is 64 MiB.
 	MaxMemory int64
+	// Allowances limit the objects of each namespace.
+	Allowances []registry.Allowance
 	// GoawayChance is the probability that a request over HTTP/2 makes its client open a new
 	// connection, which may lead to another server.
 	GoawayChance float64

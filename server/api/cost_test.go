@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"reflect"
+	"runtime/metrics"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,8 +21,8 @@ import (
 )
 
 // TestCost creates objects of all kinds, each with one list or map of a thousand elements, to find
-// defaulting and validation code with quadratic run time. It measures CPU time. SKIFF_COST=30000
-// uses longer lists and a lower limit.
+// defaulting and validation code with quadratic run time. It measures CPU time and allocations.
+// SKIFF_COST=50000 uses lists that are as long as the API allows, up to that length, and a lower limit.
 func TestCost(t *testing.T) {
 	length, most := 1000, 2*time.Second
 	if n, err := strconv.Atoi(os.Getenv("SKIFF_COST")); err == nil {
@@ -32,23 +33,30 @@ func TestCost(t *testing.T) {
 	for _, r := range creatable() {
 		typ := reflect.TypeOf(r.Versions[0].New()).Elem()
 		for _, path := range lists(typ, nil, nil, seen) {
-			body, name := withLong(t, r, path, length)
-			if len(body) > 3<<20 {
-				continue
-			}
-			req := httptest.NewRequestWithContext(t.Context(), http.MethodPost, pathOf(r)+"?dryRun=All", strings.NewReader(body))
-			req.Header.Set("Content-Type", "application/json")
-			w := httptest.NewRecorder()
-			before := processorTime(t)
-			f.server.ServeHTTP(w, req)
-			if used := processorTime(t) - before; used > most || w.Code >= 500 {
-				t.Errorf("%s %s with %d elements (%d bytes): %d after %v", r.Kind, name, length, len(body), w.Code, used)
+			for n, code := length, http.StatusRequestEntityTooLarge; code == http.StatusRequestEntityTooLarge; n /= 2 {
+				body, name := withLong(t, r, path, n)
+				req := httptest.NewRequestWithContext(t.Context(), http.MethodPost, pathOf(r)+"?dryRun=All", strings.NewReader(body))
+				req.Header.Set("Content-Type", "application/json")
+				w := httptest.NewRecorder()
+				before, had := processorTime(t), allocated()
+				f.server.ServeHTTP(w, req)
+				used, bytes := processorTime(t)-before, allocated()-had
+				if code = w.Code; used > most || bytes > 200<<20 || code >= 500 {
+					t.Errorf("%s %s with %d elements (%d bytes): %d after %v and %d MiB", r.Kind, name, n, len(body), code, used, bytes>>20)
+				}
 			}
 		}
 	}
 	if len(seen) < 300 {
 		t.Errorf("found only %d lists, want at least 300", len(seen))
 	}
+}
+
+// allocated returns the bytes that the process has allocated so far.
+func allocated() uint64 {
+	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
 }
 
 func processorTime(t testing.TB) time.Duration {

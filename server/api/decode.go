@@ -18,6 +18,7 @@ import (
 
 	"skiff/internal/quantity"
 	"skiff/server/registry"
+	"skiff/server/weight"
 )
 
 // fieldValidation is the value of the query parameter fieldValidation. It defines how unknown and
@@ -54,9 +55,16 @@ func (c *call) decodeAs(data []byte, t target, strict fieldValidation) (runtime.
 		return nil, err
 	}
 	if m == mediaProtobuf {
+		_, _, raw, _ := openEnvelope(data) // decodeProtobuf explains errors
+		if err := c.weigh(weight.Protobuf(raw, t.new()), weight.Max); err != nil {
+			return nil, err
+		}
 		return decodeProtobuf(data, t)
 	}
 	if m == mediaCBOR {
+		if err := c.weighCBOR(data); err != nil {
+			return nil, err
+		}
 		js, err := cborToJSON(data)
 		if err != nil {
 			return nil, unrecognized(t, data, err)
@@ -98,7 +106,10 @@ func (c *call) decodeJSON(original []byte, isYAML bool, t target, strict fieldVa
 	data := original
 	var faults []error
 	if isYAML {
-		var err error
+		err := c.weigh(weight.YAML(original), maxYAML)
+		if err != nil {
+			return nil, err
+		}
 		if data, err = yamlToJSON(original); err != nil {
 			return nil, unrecognized(t, original, err)
 		}
@@ -111,10 +122,13 @@ func (c *call) decodeJSON(original []byte, isYAML bool, t target, strict fieldVa
 	if err := checkNesting(data); err != nil {
 		return nil, err
 	}
+	obj := t.new()
+	if err := c.weighJSON(data, obj); err != nil {
+		return nil, err
+	}
 	if err := checkQuantities(data, t.new); err != nil {
 		return nil, cannotHandle(t, t.gvk, err)
 	}
-	obj := t.new()
 	more, err := unmarshal(data, obj, strict)
 	gvk := obj.GetObjectKind().GroupVersionKind()
 	if err != nil {

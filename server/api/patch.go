@@ -91,6 +91,9 @@ func (c *call) newPatcher(kind schema.GroupVersionKind, newObject func() runtime
 	if err := checkNesting(data); err != nil {
 		return nil, err
 	}
+	if err := p.weighPatch(data); err != nil {
+		return nil, err
+	}
 	c.record.Patch(data)
 	return p, nil
 }
@@ -209,6 +212,9 @@ func (p *patcher) applied(current runtime.Object) (runtime.Object, error) {
 	}
 	// The result of many small patches must also be within the limits for a request body.
 	if err := checkNesting(patched); err != nil {
+		return nil, err
+	}
+	if err := p.weighPatched(js, patched); err != nil {
 		return nil, err
 	}
 	if err := checkQuantities(patched, p.new); err != nil {

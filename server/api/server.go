@@ -42,6 +42,7 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	reg.SetAllowances(cfg.Allowances)
 	s := &Server{
 		cfg: cfg, registry: reg, ended: make(chan struct{}), changed: make(chan struct{}, 1),
 		flow: flowcontrol.New(cfg.MaxReads+cfg.MaxWrites, cfg.RequestTimeout/4), transient: budget{total: cfg.MaxMemory}, lasting: budget{total: cfg.MaxMemory},

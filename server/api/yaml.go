@@ -10,8 +10,12 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// maxExpanded limits the size of a YAML document after its aliases are replaced.
-const maxExpanded = 2 * maxBody
+const (
+	// maxExpanded limits the size of a YAML document after its aliases are replaced.
+	maxExpanded = 2 * maxBody
+	// Values and mappings count as that many bytes, because they take memory even if they are empty.
+	nodeSize, mappingSize = 16, 128
+)
 
 // yamlToJSON converts a request body. The decoder limits the number of aliases, but not the length
 // of the values that it decodes again for each of them.
@@ -33,13 +37,16 @@ type onlySyntax struct{}
 
 func (*onlySyntax) UnmarshalYAML(func(any) error) error { return nil }
 
-// expandedSize returns a lower bound for the length of a node without aliases. anchors has the sizes of the
+// expandedSize returns the size of a node without aliases. anchors has the sizes of the
 // nodes before it that aliases can refer to.
 func expandedSize(n *yamlv3.Node, anchors map[*yamlv3.Node]int64) int64 {
 	if n.Kind == yamlv3.AliasNode {
 		return cmp.Or(anchors[n.Alias], maxExpanded+1) // it is unknown if the node contains itself
 	}
-	size := 1 + int64(len(n.Value)+len(n.Tag)/16)
+	size := nodeSize + int64(len(n.Value)+len(n.Tag)/16)
+	if n.Kind == yamlv3.MappingNode {
+		size += mappingSize
+	}
 	for _, child := range n.Content {
 		size = min(size+expandedSize(child, anchors), maxExpanded+1)
 	}

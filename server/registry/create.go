@@ -34,6 +34,10 @@ type Hooks struct {
 	Committer func() Committer
 	// Shrink may remove what is dispensable from an object that is too large, in place.
 	Shrink func(obj Object)
+	// Limited rejects a write that makes the object or its namespace too heavy; see Allowance.
+	Limited bool
+	// slack is the growth that is not limited.
+	slack int64
 }
 
 func (h Hooks) admit(ctx context.Context, obj, old Object) error {
@@ -138,6 +142,11 @@ func (s *Store) createOnce(ctx context.Context, obj Object, h Hooks, dryRun bool
 	if err != nil {
 		return WriteResult{}, err
 	}
+	done, err := s.charge(ctx, obj, value, nil, h)
+	if err != nil {
+		return WriteResult{}, err
+	}
+	defer done()
 	if f := rules.MayCreate; f != nil {
 		if err := f(ctx, obj); err != nil {
 			return WriteResult{}, err

@@ -20,6 +20,10 @@ type Registry struct {
 
 	mu     sync.RWMutex
 	stores map[schema.GroupResource]*Store
+
+	allowances []Allowance
+	usagesMu   sync.Mutex
+	usages     map[usageKey]*usage
 }
 
 // NewRegistry returns a registry of resources. now is the clock for creation and deletion
@@ -144,6 +148,8 @@ type Store struct {
 	reads  staleFallback
 	codec  codec
 	newHub func() Object
+	// hub is only used for its type.
+	hub Object
 	// prefix is the part of the keys before namespace and name, including the slash.
 	prefix string
 	gr     schema.GroupResource
@@ -182,7 +188,8 @@ func (r *Registry) newStore(res *Resource) (*Store, error) {
 	if res.Codec != nil {
 		s.codec = customCodec{res.Codec}
 	}
-	s.specFields = specFields(s.newHub())
+	s.hub = s.newHub()
+	s.specFields = specFields(s.hub)
 	if !s.Protobuf() {
 		return s, nil
 	}

@@ -89,6 +89,8 @@ type Resource struct {
 	// accounts, ...) instead of a Status. It is implied for resources with Strategy.Grace
 	// or Strategy.HoldsDeletion.
 	ReturnsDeleted bool
+	// Heavy raises the limits of package weight, for a resource that tenants cannot write.
+	Heavy bool
 
 	Subresources []Subresource
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"skiff/server/weight"
 )
 
 const (
@@ -41,4 +43,34 @@ func (s *Store) checkSize(obj Object, value, before []byte) error {
 		return nil
 	}
 	return apierrors.NewRequestEntityTooLargeError(fmt.Sprintf("%s %q is too large: %d bytes, the limit is %d", s.gr, obj.GetName(), len(value), maxObjectSize))
+}
+
+const (
+	// objectWeight is what caches, their indexes and the garbage collector need for any object.
+	objectWeight = 1 << 10
+	maxWeight    = objectWeight + weight.Max
+)
+
+// weigh returns the weight of a stored value, 0 for nil. Skiff only keeps custom resources as Go types, if at all.
+func (s *Store) weigh(value []byte) int64 {
+	switch {
+	case value == nil:
+		return 0
+	case s.Protobuf():
+		return objectWeight + weight.Protobuf(value, s.hub)
+	}
+	return objectWeight + 2*int64(len(value))
+}
+
+// MaxWeight returns the resource's equivalent of a limit in package weight.
+func (r *Resource) MaxWeight(usual int64) int64 {
+	if r.Heavy {
+		return 8 * usual
+	}
+	return usual
+}
+
+// TooHeavy returns the error for something whose weight exceeds a limit.
+func TooHeavy(what string, limit int64) error {
+	return apierrors.NewRequestEntityTooLargeError(fmt.Sprintf("%s has too many items in its lists and maps: it would take more than %d MiB of memory", what, limit>>20))
 }

@@ -217,6 +217,11 @@ func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, o
 	if bytes.Equal(value, item.Value) || s.revertTimes(ctx, obj, old, value, item.Value) {
 		return s.writeResult(obj, item.Value, item.Revision), nil
 	}
+	done, err := s.charge(ctx, obj, value, item.Value, h)
+	if err != nil {
+		return WriteResult{}, err
+	}
+	defer done()
 	if dryRun {
 		return s.writeResult(obj, nil, item.Revision), nil
 	}
@@ -228,11 +233,14 @@ func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, o
 	return s.writeResult(obj, value, revision), nil
 }
 
+// modifySlack lets the pods of a full namespace be bound and evicted. A binding can also add annotations.
+const modifySlack = 2 << 10
+
 // Modify implements Objects.
 func (s *Store) Modify(ctx context.Context, namespace, name string, rules *Strategy, change func(Object) error) (Object, error) {
 	w, err := s.Update(ctx, namespace, name, func(_ context.Context, old Object) (Object, error) {
 		obj := old.DeepCopyObject().(Object)
 		return obj, change(obj)
-	}, Hooks{}, UpdateOptions{Strategy: rules})
+	}, Hooks{Limited: true, slack: modifySlack}, UpdateOptions{Strategy: rules})
 	return w.Object, err
 }

@@ -24,7 +24,7 @@ type definition = apiextensionsv1.CustomResourceDefinition
 // CustomResourceDefinitions returns the resource customresourcedefinitions.
 func CustomResourceDefinitions() *registry.Resource {
 	return &registry.Resource{
-		Group: Group, Plural: "customresourcedefinitions", Singular: "customresourcedefinition", Kind: "CustomResourceDefinition",
+		Group: Group, Plural: "customresourcedefinitions", Singular: "customresourcedefinition", Kind: "CustomResourceDefinition", Heavy: true,
 		ShortNames: []string{"crd", "crds"}, Categories: []string{"api-extensions"},
 		Versions: []registry.Version{{Name: "v1", New: registry.New[definition](), NewList: registry.New[apiextensionsv1.CustomResourceDefinitionList]()}},
 		Strategy: registry.Strategy{

@@ -27,6 +27,9 @@ type statefulSetOptions struct {
 	skipTemplate bool
 }
 
+// maxClaimTemplates limits the claims of each replica, which all get the labels of the selector.
+const maxClaimTemplates = 256
+
 func validateStatefulSet(_ context.Context, s *appsv1.StatefulSet) field.ErrorList {
 	return validateStatefulSetSpec(&s.Spec, field.NewPath("spec"), statefulSetOptions{pod: podspec.OptionsForTemplate(&s.Spec.Template, nil)})
 }
@@ -49,6 +52,9 @@ func validateStatefulSetSpec(spec *appsv1.StatefulSetSpec, fld *field.Path, opts
 		path := fld.Child("persistentVolumeClaimRetentionPolicy")
 		errs = append(errs, validateRetention(keep.WhenDeleted, path.Child("whenDeleted"))...)
 		errs = append(errs, validateRetention(keep.WhenScaled, path.Child("whenScaled"))...)
+	}
+	if n := len(spec.VolumeClaimTemplates); !opts.update && n > maxClaimTemplates {
+		return append(errs, field.TooMany(fld.Child("volumeClaimTemplates"), n, maxClaimTemplates))
 	}
 	if !opts.update {
 		errs = append(errs, validateClaimTemplates(spec.VolumeClaimTemplates, fld.Child("volumeClaimTemplates"))...)

@@ -13,6 +13,7 @@ import (
 	"skiff/internal/quantity"
 	"skiff/server/registry"
 	"skiff/server/registry/errorvalue"
+	"skiff/server/weight"
 )
 
 // Annotations of v1 objects for fields that only v2 has.
@@ -189,11 +190,11 @@ func statusFromAnnotations(in *autoscalingv1.HorizontalPodAutoscaler, out *hpa) 
 	}
 }
 
-// carried decodes an annotation. It returns the zero value if the annotation is missing or
-// malformed.
+// carried decodes an annotation. It returns the zero value if the annotation is missing,
+// malformed or too heavy.
 func carried[T any](in *autoscalingv1.HorizontalPodAutoscaler, key string) T {
 	var v, none T
-	if err := quantity.UnmarshalJSON([]byte(in.Annotations[key]), &v); err != nil {
+	if data := []byte(in.Annotations[key]); weight.JSON(data, &v) > weight.Max || quantity.UnmarshalJSON(data, &v) != nil {
 		return none
 	}
 	return v

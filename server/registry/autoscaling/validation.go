@@ -23,7 +23,17 @@ const (
 type refOptions struct{ emptyGroup, anyVersion bool }
 
 func validateHPA(_ context.Context, h *hpa) field.ErrorList {
-	return validateSpec(&h.Spec, refOptions{emptyGroup: isController(h)}, refOptions{emptyGroup: true})
+	return append(validateSize(h, &hpa{}), validateSpec(&h.Spec, refOptions{emptyGroup: isController(h)}, refOptions{emptyGroup: true})...)
+}
+
+// maxMetrics limits the requests for metrics, each about all pods of the target, which are repeated every few seconds.
+const maxMetrics = 100
+
+func validateSize(h, old *hpa) field.ErrorList {
+	if n := len(h.Spec.Metrics); n > max(maxMetrics, len(old.Spec.Metrics)) {
+		return field.ErrorList{field.TooMany(field.NewPath("spec", "metrics"), n, maxMetrics)}
+	}
+	return nil
 }
 
 // isController reports whether the target is a ReplicationController, the only scalable kind in the
@@ -40,7 +50,7 @@ func validateHPAUpdate(_ context.Context, h, old *hpa) field.ErrorList {
 			object.anyVersion = true
 		}
 	}
-	return validateSpec(&h.Spec, target, object)
+	return append(validateSize(h, old), validateSpec(&h.Spec, target, object)...)
 }
 
 func validateHPAStatus(_ context.Context, h, _ *hpa) field.ErrorList {

@@ -153,21 +153,21 @@ func formatEndpoints(e *corev1.Endpoints) string {
 	}
 	const shown = 3
 	var list []string
+	var total int64
 	for i := range e.Subsets {
 		s := &e.Subsets[i]
-		for _, a := range s.Addresses {
-			if len(s.Ports) == 0 { // headless services may have no ports
-				list = append(list, a.IP)
+		n := int64(len(s.Addresses)) * int64(max(1, len(s.Ports))) // headless services may have no ports
+		for j := 0; int64(j) < n && len(list) < shown; j++ {
+			text := s.Addresses[j%len(s.Addresses)].IP
+			if len(s.Ports) > 0 {
+				text = net.JoinHostPort(text, strconv.Itoa(int(s.Ports[j/len(s.Addresses)].Port)))
 			}
+			list = append(list, text)
 		}
-		for _, p := range s.Ports {
-			for _, a := range s.Addresses {
-				list = append(list, net.JoinHostPort(a.IP, strconv.Itoa(int(p.Port))))
-			}
-		}
+		total += n
 	}
-	if len(list) > shown {
-		return fmt.Sprintf("%s + %d more...", strings.Join(list[:shown], ","), len(list)-shown)
+	if total > shown {
+		return fmt.Sprintf("%s + %d more...", strings.Join(list, ","), total-shown)
 	}
 	return strings.Join(list, ",")
 }

@@ -79,19 +79,13 @@ func podConditions(list []corev1.PodCondition, fld *field.Path) field.ErrorList 
 func transitions(p, old *corev1.Pod, fld *field.Path) field.ErrorList {
 	again := func(now, before []corev1.ContainerStatus, may func(name string, exitCode int32) bool, at *field.Path) field.ErrorList {
 		var errs field.ErrorList
+		unended := map[string]bool{}
+		for i := range now {
+			unended[now[i].Name] = unended[now[i].Name] || now[i].State.Terminated == nil
+		}
 		for i := range before {
-			ended := before[i].State.Terminated
-			if ended == nil {
-				continue
-			}
-			for j := range now {
-				if now[j].Name != before[i].Name || now[j].State.Terminated != nil {
-					continue
-				}
-				if !may(before[i].Name, ended.ExitCode) {
-					errs = append(errs, field.Forbidden(at.Index(i).Child("state"), "may not be transitioned to non-terminated state"))
-				}
-				break
+			if ended := before[i].State.Terminated; ended != nil && unended[before[i].Name] && !may(before[i].Name, ended.ExitCode) {
+				errs = append(errs, field.Forbidden(at.Index(i).Child("state"), "may not be transitioned to non-terminated state"))
 			}
 		}
 		return errs

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -130,6 +131,9 @@ func jsonKey(s *corev1.Secret, key string, data *field.Path) field.ErrorList {
 	value, ok := s.Data[key]
 	if !ok {
 		return field.ErrorList{field.Required(data.Key(key), "")}
+	}
+	if json.Valid(value) && bytes.HasPrefix(bytes.TrimSpace(value), []byte("{")) {
+		return nil // decoding it could take a hundred times its size
 	}
 	if err := json.Unmarshal(value, &map[string]any{}); err != nil {
 		return field.ErrorList{field.Invalid(data.Key(key), "<secret contents redacted>", err.Error())}

@@ -48,14 +48,14 @@ func ValidateNodeSelector(s *corev1.NodeSelector, allowInvalidValues bool, fld *
 func preferredTerms(terms []corev1.PreferredSchedulingTerm, fld *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for i := range terms {
-		errs = append(errs, weight(terms[i].Weight, fld.Index(i))...)
+		errs = append(errs, validateWeight(terms[i].Weight, fld.Index(i))...)
 		// A preference that no node can match is harmless, so allow any label values.
 		errs = append(errs, nodeSelectorTerm(&terms[i].Preference, true, fld.Index(i).Child("preference"))...)
 	}
 	return errs
 }
 
-func weight(n int32, fld *field.Path) field.ErrorList {
+func validateWeight(n int32, fld *field.Path) field.ErrorList {
 	if n > 0 && n <= 100 {
 		return nil
 	}
@@ -128,7 +128,7 @@ func podAffinity(terms []corev1.PodAffinityTerm, preferred []corev1.WeightedPodA
 	}
 	for i := range preferred {
 		at := fld.Child("preferredDuringSchedulingIgnoredDuringExecution").Index(i)
-		errs = append(errs, weight(preferred[i].Weight, at)...)
+		errs = append(errs, validateWeight(preferred[i].Weight, at)...)
 		errs = append(errs, affinityTerm(&preferred[i].PodAffinityTerm, at.Child("podAffinityTerm"), opts)...)
 	}
 	return errs

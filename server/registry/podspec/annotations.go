@@ -8,6 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"skiff/server/weight"
 )
 
 const (
@@ -22,6 +24,9 @@ func IsMirror(annotations map[string]string) bool {
 	return ok
 }
 
+// maxAnnotationWeight allows about 5,000 tolerations.
+const maxAnnotationWeight = weight.Max / 8
+
 // validatePodAnnotations checks the annotations that have a meaning for pods.
 func validatePodAnnotations(annotations map[string]string, spec *corev1.PodSpec, fld *field.Path, opts Options) field.ErrorList {
 	var errs field.ErrorList
@@ -30,7 +35,9 @@ func validatePodAnnotations(annotations map[string]string, spec *corev1.PodSpec,
 	}
 	if value := annotations[tolerationsKey]; value != "" {
 		var list []corev1.Toleration
-		if err := json.Unmarshal([]byte(value), &list); err != nil {
+		if weight.JSON([]byte(value), &list) > maxAnnotationWeight {
+			errs = append(errs, field.Invalid(fld, tolerationsKey, "has too many tolerations"))
+		} else if err := json.Unmarshal([]byte(value), &list); err != nil {
 			errs = append(errs, field.Invalid(fld, tolerationsKey, err.Error()))
 		} else {
 			errs = append(errs, ValidateTolerations(list, fld.Child(tolerationsKey), opts)...)

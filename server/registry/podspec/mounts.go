@@ -16,7 +16,7 @@ func validateMounts(c *corev1.Container, volumes volumeSet, fld *field.Path) fie
 		devices[d.Name] = d.DevicePath
 	}
 	var errs field.ErrorList
-	points := sets.New[string]()
+	points, devicePaths := sets.New[string](), valuesOf(devices)
 	for i := range c.VolumeMounts {
 		m, at := &c.VolumeMounts[i], fld.Index(i)
 		errs = append(errs, required(at.Child("name"), m.Name)...)
@@ -31,7 +31,7 @@ func validateMounts(c *corev1.Container, volumes volumeSet, fld *field.Path) fie
 		if _, ok := devices[m.Name]; ok {
 			errs = append(errs, field.Invalid(at.Child("name"), m.Name, "must not already exist in volumeDevices"))
 		}
-		if hasValue(devices, m.MountPath) {
+		if devicePaths.Has(m.MountPath) {
 			errs = append(errs, field.Invalid(at.Child("mountPath"), m.MountPath, "must not already exist as a path in volumeDevices"))
 		}
 		errs = append(errs, validateMountDetails(m, c, volumes, fld, at)...)
@@ -39,8 +39,8 @@ func validateMounts(c *corev1.Container, volumes volumeSet, fld *field.Path) fie
 	return errs
 }
 
-func hasValue(m map[string]string, value string) bool {
-	return slices.Contains(slices.Collect(maps.Values(m)), value)
+func valuesOf(m map[string]string) sets.Set[string] {
+	return sets.New(slices.Collect(maps.Values(m))...)
 }
 
 // validateMountDetails checks the options of a volume mount. Like upstream, it reports some
@@ -115,7 +115,7 @@ func validateDevices(c *corev1.Container, volumes volumeSet, fld *field.Path) fi
 		mounts[m.Name] = m.MountPath
 	}
 	var errs field.ErrorList
-	names, paths := sets.New[string](), sets.New[string]()
+	names, paths, mountPaths := sets.New[string](), sets.New[string](), valuesOf(mounts)
 	for i := range c.VolumeDevices {
 		d := &c.VolumeDevices[i]
 		name, path := fld.Index(i).Child("name"), fld.Index(i).Child("devicePath")
@@ -140,7 +140,7 @@ func validateDevices(c *corev1.Container, volumes volumeSet, fld *field.Path) fi
 		if _, ok := mounts[d.Name]; ok {
 			errs = append(errs, field.Invalid(name, d.Name, "must not already exist in volumeMounts"))
 		}
-		if hasValue(mounts, d.DevicePath) {
+		if mountPaths.Has(d.DevicePath) {
 			errs = append(errs, field.Invalid(path, d.DevicePath, "must not already exist as a path in volumeMounts"))
 		}
 		if d.Name != "" {

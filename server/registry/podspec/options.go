@@ -43,7 +43,7 @@ type Options struct {
 	// AllowManyHostPorts allows more than maxHostPorts, and AllowManySchedulingTerms more than
 	// maxSchedulingTerms.
 	AllowManyHostPorts, AllowManySchedulingTerms bool
-	// AllowLargePod allows more containers, resources and claims than validateSize does.
+	// AllowLargePod allows longer lists than validateSize does.
 	AllowLargePod bool
 	// AllowSysAdminWithoutEscalation allows CAP_SYS_ADMIN if privilege escalation is disabled.
 	AllowSysAdminWithoutEscalation bool

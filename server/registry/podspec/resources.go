@@ -188,6 +188,15 @@ func hasCompute(list corev1.ResourceList) bool {
 	return cpu || memory
 }
 
+// isShort reports whether each of many errors can list the names.
+func isShort(names sets.Set[string]) bool {
+	size := 0
+	for name := range names {
+		size += len(name)
+	}
+	return size <= 512
+}
+
 // claimNames checks that a container references only claims of the pod, and each claim or
 // request only once.
 func claimNames(refs []corev1.ResourceClaim, claims sets.Set[string], fld *field.Path) field.ErrorList {
@@ -205,7 +214,7 @@ func claimNames(refs []corev1.ResourceClaim, claims sets.Set[string], fld *field
 			err.Detail = "must be one of the names in pod.spec.resourceClaims"
 			if len(claims) == 0 {
 				err.Detail += " which is empty"
-			} else {
+			} else if isShort(claims) {
 				err.Detail += ": " + strings.Join(sets.List(claims), ", ")
 			}
 			errs = append(errs, err)

@@ -11,6 +11,9 @@ import (
 // others.
 const maxSchedulingTerms = 1000
 
+// valuesPerTerm is how many values of a requirement take as long to compare as a term.
+const valuesPerTerm = 10
+
 // validateSchedulingTerms limits the number of terms, constraints and requirements in the affinity
 // and the topology spread constraints.
 func validateSchedulingTerms(spec *corev1.PodSpec, fld *field.Path) field.ErrorList {
@@ -18,7 +21,7 @@ func validateSchedulingTerms(spec *corev1.PodSpec, fld *field.Path) field.ErrorL
 	if a := spec.Affinity; a != nil {
 		terms += nodeTerms(a.NodeAffinity)
 		for t := range affinityTerms(a) {
-			terms += 1 + requirements(t.LabelSelector) + requirements(t.NamespaceSelector)
+			terms += 1 + requirements(t.LabelSelector) + requirements(t.NamespaceSelector) + len(t.Namespaces)/valuesPerTerm
 		}
 	}
 	if terms > maxSchedulingTerms {
@@ -37,7 +40,12 @@ func nodeTerms(a *corev1.NodeAffinity) (n int) {
 	if a == nil {
 		return 0
 	}
-	count := func(t *corev1.NodeSelectorTerm) { n += 1 + len(t.MatchExpressions) + len(t.MatchFields) }
+	count := func(t *corev1.NodeSelectorTerm) {
+		n += 1 + len(t.MatchExpressions) + len(t.MatchFields)
+		for i := range t.MatchExpressions {
+			n += len(t.MatchExpressions[i].Values) / valuesPerTerm
+		}
+	}
 	if required := a.RequiredDuringSchedulingIgnoredDuringExecution; required != nil {
 		for i := range required.NodeSelectorTerms {
 			count(&required.NodeSelectorTerms[i])
@@ -53,5 +61,9 @@ func requirements(s *metav1.LabelSelector) int {
 	if s == nil {
 		return 0
 	}
-	return len(s.MatchLabels) + len(s.MatchExpressions)
+	n := len(s.MatchLabels) + len(s.MatchExpressions)
+	for i := range s.MatchExpressions {
+		n += len(s.MatchExpressions[i].Values) / valuesPerTerm
+	}
+	return n
 }

@@ -3,7 +3,6 @@ package podspec
 import (
 	"fmt"
 	"math"
-	"reflect"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -151,14 +150,13 @@ func validateDeadlineUpdate(spec, old *corev1.PodSpec, fld *field.Path) (field.E
 // validateTolerationUpdate checks that tolerations are only added, or changed in
 // tolerationSeconds.
 func validateTolerationUpdate(list, old []corev1.Toleration, fld *field.Path, opts Options) field.ErrorList {
-	for i := range old {
-		kept := false
-		for j := range list {
-			same := old[i]
-			same.TolerationSeconds = list[j].TolerationSeconds
-			kept = kept || reflect.DeepEqual(same, list[j])
-		}
-		if !kept {
+	kept := make(map[corev1.Toleration]bool, len(list))
+	for _, t := range list {
+		t.TolerationSeconds = nil
+		kept[t] = true
+	}
+	for _, t := range old {
+		if t.TolerationSeconds = nil; !kept[t] {
 			return field.ErrorList{field.Forbidden(fld, "existing toleration can not be modified except its tolerationSeconds")}
 		}
 	}

@@ -1,0 +1,97 @@
+package api
+
+import (
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apiserver/pkg/authentication/user"
+
+	"skiff/server/admission"
+	"skiff/server/registry"
+	"skiff/server/weight"
+)
+
+const (
+	// decodedCopies is about how many times its weight an object takes during a write: defaults, managed fields,
+	// errors, the old object and the response.
+	decodedCopies = 4
+	// lightBody is the weight up to which the number of seats is enough of a limit.
+	lightBody = 32 << 10
+	// maxYAML is higher than other limits, because weight.YAML overestimates long strings.
+	maxYAML = 2 * weight.MaxUntyped
+)
+
+// weigh must be called before something of weight n is decoded. It returns an error if that exceeds the limit,
+// or the user's share of memory. What this process sends was derived from stored objects, and is weighed
+// when it is stored.
+func (c *call) weigh(n, limit int64) error {
+	if !c.remote || n <= lightBody {
+		return nil
+	}
+	if c.endpoint != nil {
+		limit = c.endpoint.res.MaxWeight(limit)
+	}
+	if n > limit {
+		return registry.TooHeavy("the request body", limit)
+	}
+	if !c.transient.addOrAlone(decodedCopies * (n - c.weight)) {
+		return c.tooMany()
+	}
+	c.weight = max(c.weight, n)
+	return nil
+}
+
+// weighJSON calls weigh for JSON that is decoded into obj, or into maps if obj is nil.
+func (c *call) weighJSON(data []byte, obj runtime.Object) error {
+	return c.weigh(weightOfJSON(data, obj))
+}
+
+func weightOfJSON(data []byte, obj runtime.Object) (n, limit int64) {
+	if _, ok := obj.(runtime.Unstructured); ok || obj == nil {
+		return weight.JSON(data, nil), weight.MaxUntyped
+	}
+	return weight.JSON(data, obj), weight.Max
+}
+
+// weighPatch weighs a patch, which is decoded into maps, and then becomes part of an object.
+func (p *patcher) weighPatch(data []byte) error {
+	if err := p.c.weighJSON(data, nil); err != nil {
+		return err
+	}
+	return p.c.weighJSON(data, p.new())
+}
+
+// weighPatched weighs the result of a patch. An object from before there was a limit can still be patched.
+func (p *patcher) weighPatched(before, after []byte) error {
+	n, limit := weightOfJSON(after, p.new())
+	if n > limit {
+		was, _ := weightOfJSON(before, p.new())
+		limit = max(limit, was)
+	}
+	return p.c.weigh(n, limit)
+}
+
+// limited reports whether a write is rejected if it makes its object or namespace too heavy. Deleting has to
+// work, the cluster needs its own Service, and what nodes and controllers report has already happened.
+func (c *call) limited(op admission.Operation, name string) bool {
+	switch {
+	case op == admission.Delete:
+		return false
+	case c.info.Subresource == "status":
+		return c.remote && !slices.Contains(c.user.GetGroups(), user.NodesGroup)
+	}
+	return c.remote || c.info.Namespace != metav1.NamespaceDefault || name != "kubernetes"
+}
+
+// weighCBOR weighs CBOR as maps, before it is converted to JSON.
+func (c *call) weighCBOR(data []byte) error {
+	return c.weigh(int64(decodedSize(data)), weight.MaxUntyped)
+}
+
+// applies reports whether the request is a server-side apply. Other writes of a Scale cannot make its object grow
+// without limit, and scaling down has to work in a full namespace.
+func (c *call) applies() bool {
+	return strings.HasPrefix(c.r.Header.Get("Content-Type"), "application/apply-patch")
+}

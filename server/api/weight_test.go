@@ -1,0 +1,149 @@
+package api_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/kubernetes"
+
+	"skiff/server/api"
+	"skiff/server/registry"
+	"skiff/server/registry/builtin"
+	"skiff/store"
+)
+
+func manyKeys(prefix string, n int) string {
+	list := make([]string, n)
+	for i := range list {
+		list[i] = fmt.Sprintf(`"%s%d":""`, prefix, i)
+	}
+	return "{" + strings.Join(list, ",") + "}"
+}
+
+func TestHeavyBodies(t *testing.T) {
+	f := newFuzzed(t)
+	const pod, seed = "/api/v1/namespaces/default/pods", "/api/v1/namespaces/default/pods/seed"
+	items := "[{}" + strings.Repeat(",{}", 30_000) + "]"
+	object := `{"apiVersion":"v1","kind":"Pod","metadata":{"name":"seed"},"spec":{"containers":` + items + `}}`
+	for _, c := range []struct{ method, path, typ, body string }{
+		{http.MethodPost, pod, "application/json", object},
+		{http.MethodPost, pod, "application/yaml", "spec:\n containers:\n" + strings.Repeat(" - a:\n", 100_000)},
+		{http.MethodPut, seed + "/status", "application/json", object},
+		{http.MethodPatch, seed, "application/merge-patch+json", object},
+		{http.MethodPatch, seed, "application/strategic-merge-patch+json", object},
+		{http.MethodPatch, seed, "application/json-patch+json", `[{"op":"replace","path":"/spec/containers","value":` + items + `}]`},
+		{http.MethodPatch, seed + "?fieldManager=a", "application/apply-patch+yaml", object},
+	} {
+		if code, text := do(t, f, c.method, c.path, c.body, "Content-Type", c.typ); code != http.StatusRequestEntityTooLarge || !strings.Contains(text, "too many items") {
+			t.Errorf("%s %s: %d %.200s", c.method, c.typ, code, text)
+		}
+	}
+}
+
+func TestObjectsDoNotGrowTooHeavy(t *testing.T) {
+	f := newFuzzed(t)
+	for i, want := range []int{http.StatusOK, http.StatusRequestEntityTooLarge} {
+		patch := `{"data":` + manyKeys(fmt.Sprint(i, "-"), 30_000) + `}`
+		if code, text := do(t, f, http.MethodPatch, maps+"/seed", patch, "Content-Type", "application/strategic-merge-patch+json"); code != want {
+			t.Errorf("patch %d: %d %.200s", i, code, text)
+		}
+	}
+}
+
+// TestHeavyObjectOfEarlierVersion checks that it can be deleted, even with a finalizer.
+func TestHeavyObjectOfEarlierVersion(t *testing.T) {
+	f := newFuzzed(t)
+	old := configMap("old")
+	old.UID, old.Finalizers = "u", []string{"example.com/a"}
+	for i := range 60_000 {
+		old.Data[fmt.Sprint(i)] = ""
+	}
+	value, _ := old.Marshal()
+	if _, err := f.store.Txn(t.Context(), store.Op{Key: "configmaps/default/old", Value: value}); err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		method, typ, body string
+		want              int
+	}{
+		{http.MethodDelete, "application/json", "", http.StatusOK},
+		{http.MethodPatch, "application/merge-patch+json", `{"metadata":{"finalizers":null}}`, http.StatusOK},
+		{http.MethodGet, "application/json", "", http.StatusNotFound},
+	} {
+		if code, text := do(t, f, step.method, maps+"/old", step.body, "Content-Type", step.typ); code != step.want {
+			t.Fatalf("%s: %d %.200s", step.method, code, text)
+		}
+	}
+}
+
+func TestAllowances(t *testing.T) {
+	const size = 100 << 10
+	configure := func(c *api.Config) {
+		c.Resources = builtin.Resources(builtin.Deps{})
+		c.Allowances = []registry.Allowance{
+			{What: "Secrets", Resources: []schema.GroupResource{{Resource: "secrets"}}, Bytes: 2 * size}, {What: "objects", Bytes: 33 * size},
+		}
+	}
+	one := newFixture(t, configure)
+	other := newFixture(t, func(c *api.Config) { configure(c); c.Store = one.store })
+	client := kubernetes.NewForConfigOrDie(one.local).CoreV1()
+	create := func(f *fixture, namespace, name string) error {
+		c := configMap(name, "a", strings.Repeat("x", size))
+		c.Namespace = namespace
+		_, err := kubernetes.NewForConfigOrDie(f.local).CoreV1().ConfigMaps(namespace).Create(t.Context(), c, metav1.CreateOptions{})
+		return err
+	}
+	expect := func(what string, err error, full bool) {
+		t.Helper()
+		if full != apierrors.IsForbidden(err) || !full && err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+	}
+	var created atomic.Int32
+	var writers sync.WaitGroup
+	for i := range 100 {
+		writers.Go(func() {
+			if create(one, "a", fmt.Sprint("parallel-", i)) == nil {
+				created.Add(1)
+			}
+		})
+	}
+	writers.Wait()
+	for create(one, "a", fmt.Sprint("serial-", created.Load())) == nil && created.Add(1) < 100 {
+	}
+	if created.Load() != 32 {
+		t.Fatalf("%d objects were created, want 32", created.Load())
+	}
+	_, _ = create(other, "a", "unnoticed-1"), create(other, "a", "unnoticed-2")
+	expect("another server, after a sixteenth", create(other, "a", "noticed"), true)
+	expect("another namespace", create(one, "b", "x"), false)
+	_, err := client.Secrets("a").Create(t.Context(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "x"}}, metav1.CreateOptions{})
+	expect("another allowance", err, false)
+
+	list, err := client.ConfigMaps("a").List(t.Context(), metav1.ListOptions{})
+	expect("list", err, false)
+	for _, step := range []struct {
+		size int
+		full bool
+	}{{2 * size, false}, {10 * size, true}, {1, false}} {
+		c := configMap(list.Items[0].Name, "a", strings.Repeat("x", step.size))
+		c.Namespace = "a"
+		_, err = client.ConfigMaps("a").Update(t.Context(), c, metav1.UpdateOptions{})
+		expect(fmt.Sprint("an update to ", step.size), err, step.full)
+	}
+	for _, c := range list.Items[:4] {
+		expect("delete", kubernetes.NewForConfigOrDie(other.local).CoreV1().ConfigMaps("a").Delete(t.Context(), c.Name, metav1.DeleteOptions{}), false)
+	}
+	expect("after deletions on another server", create(one, "a", "again"), false)
+	for i := range 40 {
+		expect("kube-system", create(one, metav1.NamespaceSystem, fmt.Sprint("c", i)), false)
+	}
+}
