@@ -12,7 +12,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 
@@ -34,6 +33,8 @@ type proxier struct {
 	// onAddedRanges, if not nil, is called by run with the added service ranges and those of them that
 	// only have services.
 	onAddedRanges func(added, exclusive []netip.Prefix)
+	// warn is Config.Warn.
+	warn func(o *corev1.ObjectReference, reason, message string)
 
 	mu sync.Mutex
 	// ranges are the ranges and ports reserved by the cluster's configuration.
@@ -53,6 +54,7 @@ type proxier struct {
 	compiled map[string]service.Rules
 	owner    map[service.Frontend]string
 	waiting  map[service.Frontend]map[string]bool
+	budgets  service.Budgets
 	// healthChecks are the health checks of services that keep traffic local.
 	healthChecks map[types.NamespacedName]healthcheck.Service
 	// applyingTriggerTimes are the triggerTimes of the changes that are being applied.
@@ -86,6 +88,7 @@ func (p *proxier) clearState() {
 	p.compiled, p.owner = map[string]service.Rules{}, map[service.Frontend]string{}
 	p.waiting = map[service.Frontend]map[string]bool{}
 	p.healthChecks = map[types.NamespacedName]healthcheck.Service{}
+	p.budgets = service.Budgets{}
 	p.metrics.noLocal.Reset()
 }
 
@@ -140,14 +143,18 @@ func (p *proxier) applied(begin time.Time) {
 	}
 }
 
+// maxRounds lets a frontend get its next owner in the transaction that removes it.
+const maxRounds = 2
+
 // sync applies all pending changes.
 func (p *proxier) sync() error {
 	begin := time.Now()
 	p.updateReserved()
 	var changes []service.Change
-	for keys := p.takeDirty(); len(keys) > 0; keys = p.takeDirty() {
-		for _, key := range keys {
-			changes = p.update(changes, key)
+	// Services that change faster than they are compiled must not delay the others, or pile up changes.
+	for range maxRounds {
+		for _, in := range p.charge(p.takeDirty()) {
+			changes = p.update(changes, in)
 		}
 	}
 	if changes = service.Merge(changes); len(changes) > 0 {
@@ -160,8 +167,9 @@ func (p *proxier) sync() error {
 }
 
 // update compiles a service again and appends its changes.
-func (p *proxier) update(changes []service.Change, key string) []service.Change {
-	old, wanted := p.compiled[key], p.claim(key, p.compile(key))
+func (p *proxier) update(changes []service.Change, in input) []service.Change {
+	key := in.key
+	old, wanted := p.compiled[key], p.claim(key, p.compile(in))
 	if len(wanted) == 0 {
 		delete(p.compiled, key)
 	} else {
@@ -178,27 +186,18 @@ func (p *proxier) update(changes []service.Change, key string) []service.Change 
 	return append(changes, diff...)
 }
 
-func (p *proxier) compile(key string) service.Rules {
-	name, svc, list := p.lookUp(key)
+func (p *proxier) compile(in input) service.Rules {
+	var name types.NamespacedName
+	name.Namespace, name.Name, _ = strings.Cut(in.key, "/")
 	delete(p.healthChecks, name)
-	if svc == nil {
+	if in.svc == nil {
 		return nil
 	}
-	node := p.currentNode()
+	node, svc, list := p.currentNode(), p.fit(in), in.slices
 	if port, ready := service.HealthCheck(node, svc, list); port != 0 {
 		p.healthChecks[name] = healthcheck.Service{Port: port, Endpoints: ready}
 	}
 	return service.Compile(node, svc, list)
-}
-
-// lookUp returns a service, nil if it does not exist, and its endpoint slices.
-func (p *proxier) lookUp(key string) (name types.NamespacedName, svc *corev1.Service, list []*discoveryv1.EndpointSlice) {
-	name.Namespace, name.Name, _ = strings.Cut(key, "/")
-	o, ok, err := p.services.GetIndexer().GetByKey(key)
-	if err != nil || !ok {
-		return name, nil, nil
-	}
-	return name, o.(*corev1.Service), p.slicesOf(key)
 }
 
 // claim removes frontends that belong to another service from a service's rules.
@@ -257,8 +256,8 @@ func (p *proxier) reset() error {
 	p.takeDirty()
 	p.clearState()
 	all := service.Rules{}
-	for _, key := range p.byAge() {
-		for _, c := range p.update(nil, key) {
+	for _, in := range p.charge(p.byAge()) {
+		for _, c := range p.update(nil, in) {
 			all[c.Frontend] = c.New
 		}
 	}

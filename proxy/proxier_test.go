@@ -284,7 +284,7 @@ func TestFiguresAndChecksFollow(t *testing.T) {
 		if err := step.change(); err != nil {
 			t.Fatal(err)
 		}
-		r.update(nil, "default/web")
+		r.update(nil, r.charge([]string{"default/web"})[0])
 		if !maps.Equal(r.healthChecks, step.checks) {
 			t.Errorf("%s: checks are %v, want %v", step.what, r.healthChecks, step.checks)
 		}

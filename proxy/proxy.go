@@ -50,6 +50,8 @@ type Config struct {
 	DNSConfig cache.SharedIndexInformer
 	// Client reports on load balancers as the node. nil reports nothing.
 	Client kubernetes.Interface
+	// Warn records an event. It may be nil.
+	Warn func(o *corev1.ObjectReference, reason, message string)
 	// DisableServices and DisableDNS leave services and the cluster's DNS to other programs.
 	DisableServices, DisableDNS bool
 }
@@ -108,7 +110,7 @@ func New(cfg Config, factory informers.Factory) (*Proxy, error) {
 	if p.proxier, err = newProxier(node, ranges, factory, p.kernel, newMetrics(p.kernel.families())); err != nil {
 		return nil, err
 	}
-	p.proxier.onAddedRanges = p.claimRanges
+	p.proxier.onAddedRanges, p.proxier.warn = p.claimRanges, cfg.Warn
 	p.SetAddedServiceCIDRs(cfg.AddedServiceCIDRs)
 	p.healthz = healthcheck.NewProxy(p.proxier.health, p.kernel.families())
 	p.balancer, err = lb.New(lb.Config{NodeName: cfg.NodeName, Client: cfg.Client, Slices: p.proxier.slicesOf, SetHost: p.proxier.setHost}, factory)

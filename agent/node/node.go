@@ -155,6 +155,7 @@ func New(cfg Config, deps kubelet.Deps, factory informers.Factory) (*Node, error
 	if err != nil || cfg.DisableProxy {
 		return n, err
 	}
+	cfg.Proxy.Warn = n.warn
 	n.proxy, err = proxy.New(cfg.Proxy, factory)
 	return n, err
 }

@@ -1,7 +1,7 @@
 package dns
 
 import (
-	"cmp"
+	"iter"
 	"net/netip"
 	"strings"
 
@@ -11,47 +11,46 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// endpoint is one address and port of a service.
-type endpoint struct {
-	// label is the endpoint's host name, or its address with dashes instead of dots or colons.
-	label    string
-	addr     netip.Addr
-	portName string
-	protocol string
-	port     int32
-}
+// maxRecords is more than fit into a response, which is then marked as truncated. A headless service can stand
+// for millions: its endpoints × their addresses × their ports.
+const maxRecords = dns.MaxMsgSize/16 + 1
 
-// endpoints returns the service's ready endpoints, one entry per port. Without ports, an endpoint
-// has one entry with port 0.
-func (z *zone) endpoints(svc *corev1.Service) (list []endpoint) {
-	for _, slice := range z.source.Slices(svc.Namespace, svc.Name) {
+// addresses yields the addresses of a slice's ready endpoints.
+func addresses(svc *corev1.Service, slice *discoveryv1.EndpointSlice) iter.Seq2[*discoveryv1.Endpoint, netip.Addr] {
+	return func(yield func(*discoveryv1.Endpoint, netip.Addr) bool) {
 		for i := range slice.Endpoints {
 			ep := &slice.Endpoints[i]
 			if !published(svc, ep) {
 				continue
 			}
 			for _, address := range ep.Addresses {
-				addr, err := netip.ParseAddr(address)
-				if err != nil {
-					continue
+				if addr, err := netip.ParseAddr(address); err == nil && !yield(ep, addr) {
+					return
 				}
-				list = appendPorts(list, endpoint{label: endpointLabel(ep, addr), addr: addr}, slice.Ports)
 			}
 		}
 	}
-	return list
 }
 
-func appendPorts(list []endpoint, ep endpoint, ports []discoveryv1.EndpointPort) []endpoint {
-	if len(ports) == 0 {
-		return append(list, ep)
+// endpointAddresses answers with the addresses of the ready endpoints of a headless service that match. Without
+// any, the name does not exist.
+func (z *zone) endpointAddresses(name string, svc *corev1.Service, qtype uint16, match func(*discoveryv1.Endpoint, netip.Addr) bool) (a answer) {
+	seen := map[netip.Addr]bool{}
+	for _, slice := range z.source.Slices(svc.Namespace, svc.Name) {
+		for ep, addr := range addresses(svc, slice) {
+			if seen[addr] || !match(ep, addr) {
+				continue
+			}
+			records := addressRecords(name, qtype, addr)
+			if a.exists = true; len(records) == 0 {
+				break // all addresses of a slice are of one family
+			}
+			if seen[addr], a.records = true, append(a.records, records...); len(a.records) >= maxRecords {
+				return a
+			}
+		}
 	}
-	for _, p := range ports {
-		ep.portName, ep.port = ptr.Deref(p.Name, ""), ptr.Deref(p.Port, 0)
-		ep.protocol = string(ptr.Deref(p.Protocol, corev1.ProtocolTCP))
-		list = append(list, ep)
-	}
-	return list
+	return a
 }
 
 // published reports whether the service's names resolve to an endpoint: if the endpoint is ready,
@@ -62,7 +61,10 @@ func published(svc *corev1.Service, ep *discoveryv1.Endpoint) bool {
 }
 
 func endpointLabel(ep *discoveryv1.Endpoint, addr netip.Addr) string {
-	return cmp.Or(ptr.Deref(ep.Hostname, ""), dashed(addr))
+	if name := ptr.Deref(ep.Hostname, ""); name != "" {
+		return name
+	}
+	return dashed(addr)
 }
 
 // port answers queries for _PORT._PROTO.SERVICE.NAMESPACE.svc.
@@ -99,19 +101,33 @@ func (z *zone) ports(name string, svc *corev1.Service, match func(portName, prot
 		return a
 	}
 	seen := map[string]bool{}
-	for _, ep := range z.endpoints(svc) {
-		if ep.port == 0 || !match(ep.portName, ep.protocol) {
-			continue
-		}
-		target := ep.label + "." + service
-		a.addService(name, target, uint16(ep.port))
-		if !seen[target] {
-			seen[target] = true
-			a.addAddresses(target, []string{ep.addr.String()})
+	for _, slice := range z.source.Slices(svc.Namespace, svc.Name) {
+		ports := matchingPorts(slice, match)
+		for ep, addr := range addresses(svc, slice) {
+			if len(ports) == 0 || len(a.records) >= maxRecords {
+				break
+			}
+			target := endpointLabel(ep, addr) + "." + service
+			for _, port := range ports[:min(len(ports), maxRecords-len(a.records))] {
+				a.addService(name, target, port)
+			}
+			if !seen[target] {
+				seen[target] = true
+				a.addAddresses(target, []string{addr.String()})
+			}
 		}
 	}
 	a.shareWeight()
 	return a
+}
+
+func matchingPorts(slice *discoveryv1.EndpointSlice, match func(portName, protocol string) bool) (numbers []uint16) {
+	for _, p := range slice.Ports {
+		if n := ptr.Deref(p.Port, 0); n != 0 && match(ptr.Deref(p.Name, ""), string(ptr.Deref(p.Protocol, corev1.ProtocolTCP))) {
+			numbers = append(numbers, uint16(n))
+		}
+	}
+	return numbers
 }
 
 func (a *answer) addService(name, target string, port uint16) {
@@ -145,6 +161,7 @@ func (z *zone) reverse(name string, addr netip.Addr) ([]dns.RR, bool) {
 		return []dns.RR{ptr(svc.Name + "." + svc.Namespace)}, true
 	}
 	var records []dns.RR
+	text := addr.String()
 	for _, slice := range z.source.SlicesAt(addr) {
 		svc := z.source.Service(slice.Namespace, slice.Labels[discoveryv1.LabelServiceName])
 		if svc == nil || !isHeadless(svc) {
@@ -152,7 +169,7 @@ func (z *zone) reverse(name string, addr netip.Addr) ([]dns.RR, bool) {
 		}
 		for i := range slice.Endpoints {
 			ep := &slice.Endpoints[i]
-			if ep.Addresses[0] == addr.String() && published(svc, ep) {
+			if ep.Addresses[0] == text && published(svc, ep) && len(records) < maxRecords {
 				records = append(records, ptr(endpointLabel(ep, addr)+"."+svc.Name+"."+svc.Namespace))
 			}
 		}

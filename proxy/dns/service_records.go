@@ -6,6 +6,7 @@ import (
 
 	"github.com/miekg/dns"
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 )
 
 // service answers queries for names below svc: the name of a namespace, a service, an endpoint or a
@@ -60,32 +61,15 @@ func (z *zone) serviceAddresses(name string, svc *corev1.Service, qtype uint16) 
 		}
 		return a
 	}
-	eps := z.endpoints(svc)
-	// A headless service without ready endpoints has no name.
-	a.exists = len(eps) > 0
-	seen := map[netip.Addr]bool{}
-	for _, ep := range eps {
-		if !seen[ep.addr] {
-			seen[ep.addr] = true
-			a.records = append(a.records, addressRecords(name, qtype, ep.addr)...)
-		}
-	}
-	return a
+	return z.endpointAddresses(name, svc, qtype, func(*discoveryv1.Endpoint, netip.Addr) bool { return true })
 }
 
 func (z *zone) endpoint(name string, svc *corev1.Service, label string, qtype uint16) answer {
-	var a answer
 	if !isHeadless(svc) {
-		return a
+		return answer{}
 	}
-	seen := map[netip.Addr]bool{}
-	for _, ep := range z.endpoints(svc) {
-		if ep.label != label || seen[ep.addr] {
-			continue
-		}
-		seen[ep.addr] = true
-		a.exists = true
-		a.records = append(a.records, addressRecords(name, qtype, ep.addr)...)
-	}
-	return a
+	wanted, _ := parseDashed(label)
+	return z.endpointAddresses(name, svc, qtype, func(ep *discoveryv1.Endpoint, addr netip.Addr) bool {
+		return (ep.Hostname != nil || addr == wanted) && endpointLabel(ep, addr) == label
+	})
 }

@@ -69,7 +69,9 @@ func sliceAddresses(o any) ([]string, error) {
 	}
 	addresses := sets.Set[string]{}
 	for i := range s.Endpoints {
-		addresses.Insert(s.Endpoints[i].Addresses...)
+		if all := s.Endpoints[i].Addresses; len(all) > 0 {
+			addresses.Insert(all[0])
+		}
 	}
 	return addresses.UnsortedList(), nil
 }

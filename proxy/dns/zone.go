@@ -141,7 +141,7 @@ func header(name string, rrtype uint16) dns.RR_Header {
 
 // dashed returns an address as a label, such as 10-42-0-5.
 func dashed(a netip.Addr) string {
-	return strings.NewReplacer(".", "-", ":", "-").Replace(a.String())
+	return strings.ReplaceAll(strings.ReplaceAll(a.String(), ".", "-"), ":", "-")
 }
 
 func parseDashed(label string) (netip.Addr, bool) {

@@ -121,8 +121,10 @@ func (tx *transaction) replaceEntry(f service.Frontend, was, is mapEntry) {
 	}
 	if was.set != nil {
 		tx.remove(was.set, key)
+		tx.release(was.chain)
 	}
 	if is.set != nil {
+		tx.jumps[is.chain]++
 		tx.add(is.set, nftables.SetElement{Key: key, VerdictData: &expr.Verdict{Kind: expr.VerdictGoto, Chain: is.chain}})
 	}
 }

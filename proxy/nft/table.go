@@ -46,6 +46,9 @@ type Table struct {
 	// serviceChains and sourceRangeChains are the existing chains, the latter with their sources.
 	serviceChains     map[serviceChain]bool
 	sourceRangeChains map[string][]netip.Prefix
+	// jumps counts the entries that lead to a chain. unused counts the rules of the chains that have lost their last one.
+	jumps  map[string]int
+	unused int
 	// localAddrs counts the backends that have an endpoint with a given address on this node.
 	localAddrs map[netip.Addr]int
 }
@@ -78,6 +81,7 @@ func (t *Table) Reset(rules service.Rules) error {
 		}
 	}
 	t.serviceChains, t.sourceRangeChains, t.localAddrs = map[serviceChain]bool{}, map[string][]netip.Prefix{}, map[netip.Addr]int{}
+	t.jumps, t.unused = map[string]int{}, 0
 	// Adding the table first ensures that deleting it succeeds.
 	t.conn.AddTable(t.table)
 	t.conn.DelTable(t.table)
@@ -110,6 +114,9 @@ func (t *Table) Apply(changes []service.Change) error {
 	}
 	if err := t.commit(); err != nil {
 		return fmt.Errorf("commit nftables transaction of %d changes: %w", len(changes), err)
+	}
+	if err := t.removeUnusedChains(); err != nil {
+		return err
 	}
 	return t.forgetClients(changes)
 }

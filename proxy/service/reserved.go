@@ -172,6 +172,6 @@ func (r Refusal) String() string {
 
 // Refusals returns the reserved frontends that a Service requests.
 func Refusals(reserved *Reserved, svc *corev1.Service) []Refusal {
-	_, refused := compile(Node{Reserved: reserved}, svc, nil)
+	_, refused := compile(Node{Reserved: reserved}, Fit(svc, nil, NamespaceBudget), nil)
 	return refused
 }
