@@ -3,6 +3,7 @@ package limitranger
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -26,7 +27,15 @@ func checkPod(r *corev1.LimitRange, pod *corev1.Pod) error {
 			errs = append(errs, checkAll(l, resourcehelper.PodRequests(pod, opts), resourcehelper.PodLimits(pod, opts))...)
 		}
 	}
-	return utilerrors.NewAggregate(errs)
+	return aggregate(errs)
+}
+
+// maxErrors limits the errors in a message, because joining them takes quadratic time.
+const maxErrors = 100
+
+func aggregate(errs []error) error {
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+	return utilerrors.NewAggregate(errs[:min(len(errs), maxErrors)])
 }
 
 func checkAll(l *corev1.LimitRangeItem, requests, limits corev1.ResourceList) []error {
@@ -58,7 +67,7 @@ func checkClaim(r *corev1.LimitRange, c *corev1.PersistentVolumeClaim) error {
 			errs = append(errs, checkMaxRequest(l.Type, name, q, c.Spec.Resources.Requests))
 		}
 	}
-	return utilerrors.NewAggregate(errs)
+	return aggregate(errs)
 }
 
 func checkMin(t corev1.LimitType, name corev1.ResourceName, bound resource.Quantity, requests, limits corev1.ResourceList) error {

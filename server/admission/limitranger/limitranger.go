@@ -5,6 +5,7 @@ package limitranger
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -51,10 +52,32 @@ func (p *Plugin) Admit(ctx context.Context, a *admission.Attributes) error {
 		return nil
 	}
 	ranges, err := p.ranges(ctx, a)
+	if err != nil {
+		return err
+	}
+	if combinations(ranges, pod) > maxCombinations {
+		return a.Forbidden(errTooManyCombinations)
+	}
 	for _, r := range ranges {
 		setDefaults(r, pod)
 	}
-	return err
+	return nil
+}
+
+// maxCombinations limits the defaults that a pod gets, and the comparisons for it. The largest pod can have 190 values in limit ranges.
+const maxCombinations = 50_000
+
+var errTooManyCombinations = errors.New("the limit ranges of the namespace have too many values for a pod with so many containers: remove some")
+
+// combinations returns the product of a pod's containers and the values in limit ranges.
+func combinations(ranges []*corev1.LimitRange, pod *corev1.Pod) (values int64) {
+	for _, r := range ranges {
+		for i := range r.Spec.Limits {
+			l := &r.Spec.Limits[i]
+			values += int64(1 + len(l.Min) + len(l.Max) + len(l.Default) + len(l.DefaultRequest) + len(l.MaxLimitRequestRatio))
+		}
+	}
+	return values * int64(len(pod.Spec.Containers)+len(pod.Spec.InitContainers))
 }
 
 // Validate implements admission.Validator.
@@ -65,6 +88,9 @@ func (p *Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
 	ranges, err := p.ranges(ctx, a)
 	if err != nil {
 		return err
+	}
+	if pod, ok := a.Object.(*corev1.Pod); ok && combinations(ranges, pod) > maxCombinations {
+		return a.Forbidden(errTooManyCombinations) // a webhook may have added containers
 	}
 	for _, r := range ranges {
 		switch o := a.Object.(type) {

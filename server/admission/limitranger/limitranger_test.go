@@ -2,6 +2,8 @@ package limitranger
 
 import (
 	"context"
+	"strconv"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -88,4 +90,19 @@ func TestEmptyCache(t *testing.T) {
 	if reads != 2 {
 		t.Errorf("%d reads", reads)
 	}
+}
+
+func TestManyValues(t *testing.T) {
+	values := corev1.ResourceList{}
+	for i := range 1000 {
+		values[corev1.ResourceName("example.com/"+strconv.Itoa(i))] = resource.MustParse("1")
+	}
+	p, pod := newPlugin(t, corev1.LimitRangeItem{Type: corev1.LimitTypeContainer, Max: values}), newPod(nil, nil)
+	write := at.Write(admission.Create, "pods", pod, nil, at.Bob())
+	if err := p.Validate(t.Context(), write); err == nil || strings.Count(err.Error(), "No limit") != maxErrors {
+		t.Errorf("one container: %.200v", err)
+	}
+	pod.Spec.Containers = make([]corev1.Container, 256)
+	at.Check(t, "defaults", p.Admit(t.Context(), write), errTooManyCombinations.Error())
+	at.Check(t, "bounds", p.Validate(t.Context(), write), errTooManyCombinations.Error())
 }

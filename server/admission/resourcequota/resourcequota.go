@@ -54,7 +54,13 @@ func (p *Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
 		return nil
 	}
 	if a.DryRun {
-		_, err := p.charge(ctx, a, e)
+		// Each request decodes all quotas of the namespace, so they take turns like real writes.
+		unlock, err := p.locks.lock(ctx, a.Namespace)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		_, err = p.charge(ctx, a, e)
 		return err
 	}
 	a.Committer = func(ctx context.Context, commit admission.Commit) error { return p.commit(ctx, a, e, commit) }

@@ -94,9 +94,15 @@ func (p *Plugin) find(ctx context.Context, a *admission.Attributes) (*corev1.Pod
 	return pod, class, nil
 }
 
+// maxMerged limits the tolerations that are compared with each other. Validation, which comes later, rejects so many.
+const maxMerged = 1000
+
 // merge returns the union of both lists without tolerations that another one covers.
 func merge(a, b []corev1.Toleration) []corev1.Toleration {
 	all := append(append([]corev1.Toleration{}, a...), b...)
+	if len(all) > maxMerged {
+		return all
+	}
 	var out []corev1.Toleration
 next:
 	for i, t := range all {
@@ -106,7 +112,7 @@ next:
 			}
 		}
 		for _, later := range all[i+1:] {
-			if !equality.Semantic.DeepEqual(t, later) && covers(later, t) {
+			if covers(later, t) && !equality.Semantic.DeepEqual(t, later) {
 				continue next
 			}
 		}

@@ -110,12 +110,15 @@ func (a *Authorizer) visit(u user.Info, namespace string, f func(grant, error) b
 	if namespace == "" {
 		return
 	}
+	// A tenant can bind a role with many rules many times.
+	seen := map[rbacv1.RoleRef]bool{}
 	for _, k := range keys {
 		for _, obj := range a.lookup(namespace + "|" + k) {
 			b, ok := obj.(*rbacv1.RoleBinding)
-			if !ok {
+			if !ok || seen[b.RoleRef] {
 				continue
 			}
+			seen[b.RoleRef] = true
 			if !a.resolve(grant{kind: "RoleBinding", name: b.Name, namespace: namespace, ref: b.RoleRef, subject: find(b.Subjects, k, namespace)}, f) {
 				return
 			}

@@ -49,7 +49,7 @@ func (a *Authorizer) Authorize(_ context.Context, attrs authorizer.Attributes) (
 	allowedBy := ""
 	a.visit(attrs.GetUser(), attrs.GetNamespace(), func(g grant, err error) bool {
 		if err != nil {
-			errs = append(errs, err)
+			errs = appendError(errs, err)
 			return true
 		}
 		for i := range g.rules {
@@ -69,6 +69,16 @@ func (a *Authorizer) Authorize(_ context.Context, attrs authorizer.Attributes) (
 	return authorizer.DecisionNoOpinion, "", nil
 }
 
+// maxErrors limits the missing roles in a message, because joining errors takes quadratic time.
+const maxErrors = 20
+
+func appendError(errs []error, err error) []error {
+	if len(errs) >= maxErrors {
+		return errs
+	}
+	return append(errs, err)
+}
+
 // Rules returns all rules that apply to u in the namespace ("" for the cluster). On an error, the
 // result lacks the rules of roles that cannot be resolved.
 func (a *Authorizer) Rules(u user.Info, namespace string) ([]rbacv1.PolicyRule, error) {
@@ -76,7 +86,7 @@ func (a *Authorizer) Rules(u user.Info, namespace string) ([]rbacv1.PolicyRule, 
 	var errs []error
 	a.visit(u, namespace, func(g grant, err error) bool {
 		if err != nil {
-			errs = append(errs, err)
+			errs = appendError(errs, err)
 		}
 		rules = append(rules, g.rules...)
 		return true

@@ -44,7 +44,7 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 	svc, pod, node, slice := f.Services(), f.Pods(), f.Nodes(), f.EndpointSlices()
 	tracker, topology := libutil.NewEndpointSliceTracker(), topologycache.NewTopologyCache()
 	r := &reconciler{
-		services: svc.Lister(), backends: services.Backends{Pods: pod.Lister(), IsServer: isServer}, nodes: node.Lister(), slices: slice.Lister(),
+		services: svc.Lister(), backends: services.Backends{Pods: pod.Lister(), IsServer: isServer, Events: events}, nodes: node.Lister(), slices: slice.Lister(),
 		events: events, log: logr.FromSlogHandler(log.Handler()), tracker: tracker, topology: topology,
 		triggers: libutil.NewTriggerTimeTracker(),
 		lib: lib.NewReconciler(client, node.Lister(), maxEndpointsPerSlice, tracker, topology, events, name,

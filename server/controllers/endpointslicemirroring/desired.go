@@ -12,9 +12,10 @@ import (
 // maxEndpointsPerSubset is the maximum number of mirrored addresses per subset.
 const maxEndpointsPerSubset = 1000
 
-// desired returns one slice per subset and address type.
+// desired returns one slice per subset and address type. They share their metadata, which can be large.
 func desired(ep *corev1.Endpoints) []*discoveryv1.EndpointSlice {
 	var out []*discoveryv1.EndpointSlice
+	meta := metadata(ep)
 	for i := range ep.Subsets {
 		s := &ep.Subsets[i]
 		byType := map[discoveryv1.AddressType][]discoveryv1.Endpoint{}
@@ -37,7 +38,7 @@ func desired(ep *corev1.Endpoints) []*discoveryv1.EndpointSlice {
 		add(s.NotReadyAddresses, false)
 		for _, t := range []discoveryv1.AddressType{discoveryv1.AddressTypeIPv4, discoveryv1.AddressTypeIPv6} {
 			if len(byType[t]) > 0 {
-				out = append(out, slice(ep, t, ports(s), byType[t]))
+				out = append(out, &discoveryv1.EndpointSlice{ObjectMeta: meta, AddressType: t, Ports: ports(s), Endpoints: byType[t]})
 			}
 		}
 	}
@@ -63,13 +64,10 @@ func ports(s *corev1.EndpointSubset) []discoveryv1.EndpointPort {
 	return out
 }
 
-func slice(ep *corev1.Endpoints, t discoveryv1.AddressType, ports []discoveryv1.EndpointPort, list []discoveryv1.Endpoint) *discoveryv1.EndpointSlice {
-	s := &discoveryv1.EndpointSlice{
-		ObjectMeta: metav1.ObjectMeta{
-			GenerateName: ep.Name + "-", Namespace: ep.Namespace, Labels: maps.Clone(ep.Labels), Annotations: maps.Clone(ep.Annotations),
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(ep, corev1.SchemeGroupVersion.WithKind("Endpoints"))},
-		},
-		AddressType: t, Ports: ports, Endpoints: list,
+func metadata(ep *corev1.Endpoints) metav1.ObjectMeta {
+	s := metav1.ObjectMeta{
+		GenerateName: ep.Name + "-", Namespace: ep.Namespace, Labels: maps.Clone(ep.Labels), Annotations: maps.Clone(ep.Annotations),
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(ep, corev1.SchemeGroupVersion.WithKind("Endpoints"))},
 	}
 	if s.Labels == nil {
 		s.Labels = map[string]string{}

@@ -101,13 +101,17 @@ func mirrored(ep *corev1.Endpoints) bool {
 func (r *reconciler) apply(ctx context.Context, key, ns string, have, want []*discoveryv1.EndpointSlice) error {
 	client := r.client.DiscoveryV1().EndpointSlices(ns)
 	used := map[string]bool{}
+	unused := map[string][]*discoveryv1.EndpointSlice{}
+	for _, h := range have {
+		if h.DeletionTimestamp == nil {
+			ports := portsKey(h)
+			unused[ports] = append(unused[ports], h)
+		}
+	}
 	for _, w := range want {
 		var match *discoveryv1.EndpointSlice
-		for _, h := range have {
-			if !used[h.Name] && h.DeletionTimestamp == nil && h.AddressType == w.AddressType && apiequality.Semantic.DeepEqual(h.Ports, w.Ports) {
-				match = h
-				break
-			}
+		if ports := portsKey(w); len(unused[ports]) > 0 {
+			match, unused[ports] = unused[ports][0], unused[ports][1:]
 		}
 		var out *discoveryv1.EndpointSlice
 		var err error
@@ -142,6 +146,12 @@ func (r *reconciler) apply(ctx context.Context, key, ns string, have, want []*di
 		r.expectations.Deleted(key, h.UID)
 	}
 	return nil
+}
+
+// portsKey is equal for slices with the same address type and ports.
+func portsKey(s *discoveryv1.EndpointSlice) string {
+	data, _ := (&discoveryv1.EndpointSlice{AddressType: s.AddressType, Ports: s.Ports}).Marshal() // plain data
+	return string(data)
 }
 
 func same(a, b *discoveryv1.EndpointSlice) bool {

@@ -120,8 +120,12 @@ func blocks(r metav1.OwnerReference) bool {
 
 // enqueueUnblocked enqueues the owners that waited for old and no longer have to wait for n.
 func (g *graph) enqueueUnblocked(old, n *node, enqueue func(string)) {
+	blocked := map[types.UID]bool{}
+	for _, r := range n.owners {
+		blocked[r.UID] = blocked[r.UID] || blocks(r)
+	}
 	for _, r := range old.owners {
-		if !blocks(r) || slices.ContainsFunc(n.owners, func(s metav1.OwnerReference) bool { return s.UID == r.UID && blocks(s) }) {
+		if !blocks(r) || blocked[r.UID] {
 			continue
 		}
 		if o := g.nodes[r.UID]; o != nil && o.foreground {
