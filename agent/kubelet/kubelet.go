@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"skiff/agent/kubelet/budget"
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/device"
@@ -37,6 +38,7 @@ import (
 	"skiff/agent/kubelet/volume/iscsi/initiator"
 	"skiff/agent/kubelet/volume/nfs"
 	"skiff/internal/imageshare"
+	"skiff/internal/memory"
 	"skiff/runtime/cri/instrumented"
 )
 
@@ -232,7 +234,7 @@ func (k *Kubelet) makeManagers() {
 		Name: k.cfg.NodeName, IPs: k.NodeIPs, ClusterDNS: k.cfg.ClusterDNS, ClusterDomain: k.cfg.ClusterDomain,
 		ResolvConf: "/etc/resolv.conf", ResolvedConf: "/run/systemd/resolve/resolv.conf", HostsFile: "/etc/hosts", LogDir: k.cfg.logDir(), LogLinkDir: k.cfg.logLinkDir(), PodsDir: k.podsDir(),
 		MemoryCapacity: k.resources.machine.memory, SwapCapacity: k.resources.machine.swap, SwapBehavior: k.cfg.Options.SwapBehavior, Allocatable: k.resources.allocatable, EnforceCPULimits: !k.cfg.Options.NoCPULimits, SeccompDefault: k.cfg.Options.SeccompDefault,
-		Cgroups: k.cgroups, Users: k.users, Objects: k.objects, Services: k.services, Log: k.log,
+		Cgroups: k.cgroups, Users: k.users, Objects: k.objects, Services: k.services, Budget: budget.New(memory.Total()), Log: k.log,
 		Warn: func(p *corev1.Pod, reason, message string) {
 			recorder.Event(container.PodRef(p), corev1.EventTypeWarning, reason, message)
 		},

@@ -87,6 +87,9 @@ func (n *Node) ContainerConfig(ctx context.Context, r Request) (*runtimeapi.Cont
 	if err != nil {
 		return nil, err
 	}
+	if err := n.charge(r, env, command, args); err != nil {
+		return nil, err
+	}
 	mounts, err := n.mounts(r, env)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"skiff/agent/kubelet/budget"
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/objects"
 	"skiff/agent/kubelet/userns"
@@ -50,6 +51,8 @@ type Node struct {
 	// Users allocates user namespaces for pods. It is nil if the node does not support them.
 	Users   *userns.Allocator
 	Objects objects.Source
+	// Budget limits what the pods of a namespace take from this process and the kernel.
+	Budget *budget.Budget
 	// Services returns all services of a namespace.
 	Services func(namespace string) ([]*corev1.Service, error)
 	// Warn records an event about a pod.

@@ -29,6 +29,9 @@ func (n *Node) SandboxConfig(pod *corev1.Pod, attempt uint32, features Features)
 		PortMappings: portMappings(pod),
 		Linux:        n.sandboxLinux(pod),
 	}
+	if err := n.chargeHostPorts(pod, cfg.PortMappings); err != nil {
+		return nil, err
+	}
 	cfg.Linux.SecurityContext.NamespaceOptions.UsernsOptions = users
 	if !HostNetwork(pod) {
 		host, domain, err := n.Hostname(pod)

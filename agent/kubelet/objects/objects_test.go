@@ -110,3 +110,22 @@ func TestImmutableIsReadOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestWatchesAreLimited(t *testing.T) {
+	w := NewWatched(fake.NewClientset(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "env", Namespace: "ns"}}), nil, slog.New(slog.DiscardHandler))
+	defer w.Close()
+	w.maxWatches = 2
+	other := pod()
+	other.Namespace, other.UID = "other", "u2"
+	w.Track(pod())
+	w.Track(other)
+	if len(w.entries) != 4 {
+		t.Errorf("%d watches, want two for each namespace", len(w.entries))
+	}
+	if _, err := w.Secret(t.Context(), "ns", "env"); err != nil {
+		t.Errorf("an object without a watch: %v", err)
+	}
+	if w.Untrack("u1"); len(w.watches) != 1 {
+		t.Errorf("watches are counted as %v", w.watches)
+	}
+}

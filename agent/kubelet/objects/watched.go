@@ -15,6 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
+
+	"skiff/internal/memory"
 )
 
 // Watched is a Source with a separate watch for each object. Immutable objects are read once.
@@ -27,7 +29,13 @@ type Watched struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	entries map[ref]*entry
+	// watches counts the entries of each namespace. Beyond maxWatches, objects are read whenever they are needed.
+	watches    map[string]int
+	maxWatches int
 }
+
+// memoryPerWatch is the node's memory for each watch of a namespace: eight times what one takes on a server.
+const memoryPerWatch = 512 << 10
 
 // entry is an object that is being followed.
 type entry struct {
@@ -38,14 +46,17 @@ type entry struct {
 	obj   runtime.Object
 }
 
-// NewWatched returns a Watched that reads with client. memory, if not nil, saves the objects and
+// NewWatched returns a Watched that reads with client. offline, if not nil, saves the objects and
 // provides them while the API server is unavailable.
-func NewWatched(client kubernetes.Interface, memory OfflineStore, log *slog.Logger) *Watched {
-	if memory == nil {
-		memory = noOfflineStore{}
+func NewWatched(client kubernetes.Interface, offline OfflineStore, log *slog.Logger) *Watched {
+	if offline == nil {
+		offline = noOfflineStore{}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Watched{index: newIndex(), client: client, offline: memory, log: log, ctx: ctx, cancel: cancel, entries: map[ref]*entry{}}
+	return &Watched{
+		index: newIndex(), client: client, offline: offline, log: log, ctx: ctx, cancel: cancel, entries: map[ref]*entry{},
+		watches: map[string]int{}, maxWatches: int(min(max(memory.Total()/memoryPerWatch, 256), 4096)),
+	}
 }
 
 // Track implements Source.
@@ -57,6 +68,11 @@ func (w *Watched) Track(pod *corev1.Pod) {
 		if w.entries[r] != nil || len(w.byRef[r]) == 0 {
 			continue
 		}
+		if w.watches[r.namespace] >= w.maxWatches {
+			w.log.Warn("the pods of a namespace refer to too many ConfigMaps and Secrets; changes of the others arrive later", "namespace", r.namespace, "watched", w.maxWatches)
+			return
+		}
+		w.watches[r.namespace]++
 		ctx, cancel := context.WithCancel(w.ctx)
 		e := &entry{cancel: cancel, known: make(chan struct{})}
 		w.entries[r] = e
@@ -73,6 +89,9 @@ func (w *Watched) Untrack(uid types.UID) {
 		if e := w.entries[r]; e != nil && len(w.byRef[r]) == 0 {
 			e.cancel()
 			delete(w.entries, r)
+			if w.watches[r.namespace]--; w.watches[r.namespace] == 0 {
+				delete(w.watches, r.namespace)
+			}
 			w.offline.DeleteObject(r.secret, r.namespace, r.name)
 		}
 	}

@@ -24,12 +24,26 @@ func portsTaken(pod *corev1.Pod, others []*corev1.Pod) bool {
 	if len(wanted) == 0 {
 		return false
 	}
+	// The IP "*" stands for all ports with a number, and "" for those on all addresses.
+	type key struct {
+		protocol corev1.Protocol
+		number   int32
+		ip       string
+	}
+	keys := map[key]bool{}
+	for _, p := range wanted {
+		if anyIP(p.HostIP) {
+			p.HostIP = ""
+		}
+		keys[key{p.Protocol, p.HostPort, p.HostIP}], keys[key{p.Protocol, p.HostPort, "*"}] = true, true
+	}
 	for _, other := range others {
-		for _, a := range hostPorts(other) {
-			for _, b := range wanted {
-				if a.HostPort == b.HostPort && a.Protocol == b.Protocol && (a.HostIP == b.HostIP || anyIP(a.HostIP) || anyIP(b.HostIP)) {
-					return true
-				}
+		for _, p := range hostPorts(other) {
+			if anyIP(p.HostIP) {
+				p.HostIP = "*"
+			}
+			if keys[key{p.Protocol, p.HostPort, p.HostIP}] || keys[key{p.Protocol, p.HostPort, ""}] {
+				return true
 			}
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
+
+	"skiff/agent/kubelet/budget"
 )
 
 // teardownRetry is the delay after a failed teardown. It doubles with each further failure.
@@ -115,6 +117,9 @@ func (m *Manager) tearDown(ctx context.Context, pod *corev1.Pod, v runtimeState,
 			}
 		}
 	}
+	if everything {
+		m.cfg.Node.Budget.Release(pod.UID, budget.Runtime)
+	}
 	errs = append(errs, m.removeFiles(ctx, pod.UID))
 	if m.cfg.Cgroups != nil {
 		errs = append(errs, m.removeCgroup(ctx, pod.UID))
@@ -137,6 +142,7 @@ func (m *Manager) removeFiles(ctx context.Context, uid types.UID) error {
 	if err := m.cfg.Volumes.TearDown(ctx, uid); err != nil {
 		return volumesError{err}
 	}
+	m.cfg.Node.Budget.Release(uid, budget.Kernel)
 	if m.cfg.Node.Users == nil {
 		return nil
 	}

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/utils/ptr"
+
+	"skiff/agent/kubelet/budget"
 )
 
 // defaultMode is the file mode if the volume does not specify one.
@@ -19,6 +22,9 @@ const defaultMode int32 = 0o644
 // projected volumes, in bytes. They are held in the node's memory, and a pod may refer to the same
 // object or field any number of times.
 const maxContent = 64 << 20
+
+// fileOverhead is what a file or directory takes even if it has one byte: an inode, an entry and most of a page.
+const fileOverhead = 4 << 10
 
 // setUpProjected writes the content of a configMap, secret, downwardAPI or projected volume. It
 // returns how long the content is valid, 0 if it contains no token.
@@ -64,8 +70,11 @@ type contentBuilder struct {
 }
 
 func (c *contentBuilder) put(path string, f file) error {
-	if *c.budget -= len(f.data); *c.budget < 0 {
+	if *c.budget -= len(f.data) + fileOverhead*(1+strings.Count(path, "/")); *c.budget < 0 {
 		return fmt.Errorf("the pod's configMap, secret, downwardAPI and projected volumes exceed %d MiB in total", maxContent>>20)
+	}
+	if err := c.m.budget().Charge(c.pod, budget.Kernel, "files", int64(maxContent-*c.budget)); err != nil {
+		return err
 	}
 	c.files[path] = f
 	return nil
@@ -183,9 +192,8 @@ func (c *contentBuilder) token(t *corev1.ServiceAccountTokenProjection, mode int
 	if err != nil {
 		return err
 	}
-	c.files[t.Path] = c.privateFile([]byte(text), mode)
 	c.expiresIn(good)
-	return nil
+	return c.put(t.Path, c.privateFile([]byte(text), mode))
 }
 
 // privateFile returns a file that only the pod's user and group can read, if the pod has any.

@@ -26,6 +26,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
+	"skiff/agent/kubelet/budget"
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/objects"
 )
@@ -113,6 +114,9 @@ func (m *Manager) mountAll(ctx context.Context, pod *corev1.Pod, podIPs []string
 	var good time.Duration
 	var errs []error
 	room, used := maxContent, usedVolumes(pod)
+	if err := m.budget().ChargeEntries(pod, "volumes", len(used)); err != nil {
+		return 0, &MountError{Message: "MountVolume.SetUp failed: " + err.Error()}
+	}
 	for i := range pod.Spec.Volumes {
 		v := &pod.Spec.Volumes[i]
 		if !used[v.Name] {
@@ -128,6 +132,13 @@ func (m *Manager) mountAll(ctx context.Context, pod *corev1.Pod, podIPs []string
 		}
 	}
 	return good, errors.Join(errs...)
+}
+
+func (m *Manager) budget() *budget.Budget {
+	if m.cfg.Node == nil {
+		return nil
+	}
+	return m.cfg.Node.Budget
 }
 
 // usedVolumes returns the names of the volumes that containers use.
