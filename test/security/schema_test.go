@@ -36,6 +36,13 @@ func (f *apiField) String() string { return f.owner + "." + f.name }
 // OpenAPI documents, sorted by owner and name.
 func apiFields(t *testing.T) []*apiField {
 	t.Helper()
+	_, fields := apiFieldsOf(t)
+	return fields
+}
+
+// apiFieldsOf also returns the server that has them.
+func apiFieldsOf(t *testing.T) (*host.Host, []*apiField) {
+	t.Helper()
 	h := host.New(t, host.Config{})
 	h.Start("--disable-agent", "--runtime-config", "api/all=true", "--enable", "gateway-api", "--enable", "admin-network-policy")
 	admin := newTenant(t, h, "")
@@ -71,7 +78,7 @@ func apiFields(t *testing.T) []*apiField {
 	if len(w.fields) < 2000 {
 		t.Fatalf("the API has only %d fields", len(w.fields))
 	}
-	return slices.SortedFunc(maps.Values(w.fields), func(a, b *apiField) int { return strings.Compare(a.String(), b.String()) })
+	return h, slices.SortedFunc(maps.Values(w.fields), func(a, b *apiField) int { return strings.Compare(a.String(), b.String()) })
 }
 
 type schemaWalker struct {
