@@ -154,6 +154,10 @@ func (c *endpointCache) attempts(ctx context.Context, b *ingressconfig.Backend, 
 	}
 }
 
+// Each port of a service has its own list of endpoints. If a slice has more than allEndpointsPorts ports, each gets
+// another part of its endpoints, at least minPerSlice, so that the lists do not grow with the product.
+const allEndpointsPorts, minPerSlice = 16, 4
+
 // selectEndpoints returns the ready endpoints, or else the terminating ones that still serve. It only
 // uses one IP family, because pods are in the slices of both.
 func selectEndpoints(list []*discoveryv1.EndpointSlice, port string) []endpoint {
@@ -164,8 +168,9 @@ func selectEndpoints(list []*discoveryv1.EndpointSlice, port string) []endpoint 
 		if i < 0 || family < 0 {
 			continue
 		}
-		for _, e := range slice.Endpoints {
-			group := family
+		most, taken := max(minPerSlice, len(slice.Endpoints)*allEndpointsPorts/len(slice.Ports)), [len(groups)]int{}
+		for j := range slice.Endpoints {
+			e, group := &slice.Endpoints[(i%len(slice.Endpoints)*min(most, len(slice.Endpoints))+j)%len(slice.Endpoints)], family
 			switch c := e.Conditions; {
 			case ptr.Deref(c.Ready, true):
 			case ptr.Deref(c.Serving, false) && ptr.Deref(c.Terminating, false):
@@ -173,7 +178,9 @@ func selectEndpoints(list []*discoveryv1.EndpointSlice, port string) []endpoint 
 			default:
 				continue
 			}
-			groups[group] = append(groups[group], newEndpoint(e.Addresses[0], *slice.Ports[i].Port))
+			if taken[group]++; taken[group] <= most {
+				groups[group] = append(groups[group], newEndpoint(e.Addresses[0], *slice.Ports[i].Port))
+			}
 		}
 	}
 	for _, list := range groups {

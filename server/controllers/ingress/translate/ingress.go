@@ -168,7 +168,11 @@ func (i *ingress) addTLS(entry networkingv1.IngressTLS, ruleHosts []string) {
 		i.warn(i.object, "InvalidCertificate", "Using a certificate of the cluster's own CA, because %v", err)
 	}
 	for _, host := range hosts {
-		if !i.usable[host] || i.draft.isFull() {
+		// An entry without hosts is compared with those of all rules.
+		if i.draft.usage.entries++; i.draft.isFull() {
+			return
+		}
+		if !i.usable[host] {
 			continue
 		}
 		h := ingressconfig.Host{Binding: ingressconfig.Binding{Port: HTTPSPort, Host: host}}

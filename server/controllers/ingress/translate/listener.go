@@ -25,6 +25,8 @@ type listener struct {
 	spec    *gatewayv1.Listener
 	host    string
 	kinds   []gatewayv1.RouteGroupKind
+	// selected has the results of its selector for namespaces, which can be large.
+	selected map[string]bool
 	// port is that of the nodes.
 	port uint16
 
@@ -49,7 +51,7 @@ var routeKinds = map[gatewayv1.ProtocolType][]gatewayv1.Kind{
 }
 
 func (t *translator) newListener(g *Gateway, spec *gatewayv1.Listener) *listener {
-	l := &listener{gateway: g, spec: spec, host: string(ptr.Deref(spec.Hostname, ""))}
+	l := &listener{gateway: g, spec: spec, host: string(ptr.Deref(spec.Hostname, "")), selected: map[string]bool{}}
 	if routeKinds[spec.Protocol] == nil {
 		l.invalid = problem(gatewayv1.ListenerReasonUnsupportedProtocol, "Only HTTP, HTTPS and TLS are supported: use a service of the type LoadBalancer for other protocols")
 	}
@@ -138,8 +140,14 @@ func (t *translator) checkGrant(from object, kind gatewayv1.Kind, namespace, nam
 		return nil
 	}
 	source := gatewayv1.ReferenceGrantFrom{Group: gatewayv1.GroupName, Kind: gatewayv1.Kind(from.kind), Namespace: gatewayv1.Namespace(from.GetNamespace())}
-	for _, grant := range t.ReferenceGrants {
-		if grant.Namespace == namespace && slices.Contains(grant.Spec.From, source) && slices.ContainsFunc(grant.Spec.To, func(to gatewayv1.ReferenceGrantTo) bool {
+	if t.grants == nil {
+		t.grants = map[string][]gatewayv1.ReferenceGrantSpec{}
+		for _, grant := range t.ReferenceGrants {
+			t.grants[grant.Namespace] = append(t.grants[grant.Namespace], grant.Spec)
+		}
+	}
+	for _, grant := range t.grants[namespace] {
+		if slices.Contains(grant.From, source) && slices.ContainsFunc(grant.To, func(to gatewayv1.ReferenceGrantTo) bool {
 			return to.Group == "" && to.Kind == kind && (to.Name == nil || string(*to.Name) == name)
 		}) {
 			return nil
@@ -177,8 +185,13 @@ func (t *translator) admits(l *listener, route object) bool {
 	case gatewayv1.NamespacesFromSame:
 		return route.GetNamespace() == l.gateway.Object.Namespace
 	case gatewayv1.NamespacesFromSelector:
-		selector, err := metav1.LabelSelectorAsSelector(namespaces.Selector)
-		return err == nil && selector.Matches(labels.Set(t.Objects.NamespaceLabels(route.GetNamespace())))
+		selected, known := l.selected[route.GetNamespace()]
+		if !known {
+			selector, err := metav1.LabelSelectorAsSelector(namespaces.Selector)
+			selected = err == nil && selector.Matches(labels.Set(t.Objects.NamespaceLabels(route.GetNamespace())))
+			l.selected[route.GetNamespace()] = selected
+		}
+		return selected
 	}
 	return false
 }

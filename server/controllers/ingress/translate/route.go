@@ -9,6 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -84,16 +85,22 @@ func (t *translator) gatewayOf(r *Route, ref gatewayv1.ParentReference) *Gateway
 		return nil
 	}
 	namespace := string(ptr.Deref(ref.Namespace, gatewayv1.Namespace(r.GetNamespace())))
-	for _, g := range t.out.Gateways {
-		if g.Object.Namespace == namespace && g.Object.Name == string(ref.Name) {
-			return g
+	if t.gateways == nil {
+		t.gateways = map[types.NamespacedName]*Gateway{}
+		for _, g := range t.out.Gateways {
+			t.gateways[types.NamespacedName{Namespace: g.Object.Namespace, Name: g.Object.Name}] = g
 		}
 	}
-	return nil
+	return t.gateways[types.NamespacedName{Namespace: namespace, Name: string(ref.Name)}]
 }
 
 func (t *translator) attach(r *Route, g *Gateway, ref gatewayv1.ParentReference) *parent {
 	p := &parent{ref: ref}
+	u := t.usageOf(r.GetNamespace())
+	if u.attached > maxAttached {
+		p.rejected = problem(gatewayv1.RouteReasonUnsupportedValue, sentence(errNamespaceFull))
+		return p
+	}
 	var selected, admitted bool
 	for _, l := range g.listeners {
 		if ptr.Deref(ref.SectionName, l.spec.Name) != l.spec.Name || ptr.Deref(ref.Port, l.spec.Port) != l.spec.Port {
@@ -104,6 +111,7 @@ func (t *translator) attach(r *Route, g *Gateway, ref gatewayv1.ParentReference)
 		}
 		admitted = true
 		if hosts := l.hostsFor(r.hostnames); len(hosts) > 0 {
+			u.attached += len(hosts)
 			p.attachments = append(p.attachments, attachment{l, slices.DeleteFunc(hosts, l.isShadowed)})
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"skiff/internal/ingressconfig"
@@ -120,6 +121,9 @@ type Warning struct {
 type translator struct {
 	Input
 	out *Output
+	// gateways and grants, which are by namespace, are indexes that are made when they are first needed.
+	gateways map[types.NamespacedName]*Gateway
+	grants   map[string][]gatewayv1.ReferenceGrantSpec
 	// usage is by namespace.
 	usage map[string]*usage
 	// guests has the namespaces that may use a host name of another one.
