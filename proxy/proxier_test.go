@@ -184,13 +184,14 @@ func TestReservedFollowsNodes(t *testing.T) {
 	if _, err := client.CoreV1().Nodes().Create(t.Context(), node, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	p.expect(t, without("192.0.2.1:10250/TCP")...)
+	ofNode := []string{"192.0.2.1:10250/TCP", "192.0.2.1:6443/TCP", "192.0.2.1:80/TCP"} // only that node forwards its address
+	p.expect(t, without(ofNode...)...)
 	servers := slice("kubernetes", "kubernetes", "192.0.2.2")
 	servers.Ports[0].Port = ptr.To(int32(6443))
 	if _, err := client.DiscoveryV1().EndpointSlices("default").Create(t.Context(), servers, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	p.expect(t, without("192.0.2.1:10250/TCP", "192.0.2.1:6443/TCP", "192.0.2.2:10250/TCP", "192.0.2.2:6443/TCP")...)
+	p.expect(t, without(append(ofNode, "192.0.2.2:10250/TCP", "192.0.2.2:6443/TCP")...)...)
 	if err := client.CoreV1().Nodes().Delete(t.Context(), "n2", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}

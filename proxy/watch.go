@@ -11,6 +11,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/grant"
 	"skiff/internal/informers"
 	"skiff/proxy/service"
 )
@@ -152,7 +153,7 @@ func (p *proxier) setHost(host service.Host) {
 	p.node.Host = host
 	p.mu.Unlock()
 	for _, o := range p.services.GetIndexer().List() {
-		if svc := o.(*corev1.Service); service.SourceOf(svc) == service.NodeAddresses {
+		if svc := o.(*corev1.Service); service.SourceOf(svc) == service.NodeAddresses || len(grant.WholeAddresses(svc)) > 0 {
 			p.mark(svc.Namespace + "/" + svc.Name)
 		}
 	}

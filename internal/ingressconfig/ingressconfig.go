@@ -76,8 +76,7 @@ type Config struct {
 	Hosts      []Host      `json:"hosts,omitempty"`
 	Routes     []Route     `json:"routes,omitempty"`
 	Challenges []Challenge `json:"challenges,omitempty"`
-	// Owns has the host names that belong to the part's namespace. Only the next leader reads them.
-	Owns []string `json:"owns,omitempty"`
+	Ownership
 }
 
 // Encode returns the data of a Secret with the configuration.
@@ -104,6 +103,8 @@ type Port struct {
 	TLS    bool   `json:"tls,omitempty"`
 	// StrictSNI refuses TLS connections to unknown hosts. Otherwise they get a self-signed certificate.
 	StrictSNI bool `json:"strictSNI,omitempty"`
+	// Exclusive means that one Gateway has the port, so that the owners of hosts do not matter.
+	Exclusive bool `json:"exclusive,omitempty"`
 	// Access has the source ranges of the load balancer in front of the port.
 	Access Access `json:"access,omitzero"`
 }
@@ -129,6 +130,8 @@ type Host struct {
 // Stream forwards connections without interpreting them as HTTP.
 type Stream struct {
 	Source Source `json:"source"`
+	// Via is the namespace of the Gateway that has admitted the source.
+	Via string `json:"via,omitempty"`
 	// Terminate decrypts them with the host's certificate.
 	Terminate bool      `json:"terminate,omitempty"`
 	Backends  []Backend `json:"backends,omitempty"`

@@ -18,6 +18,8 @@ func (s Source) String() string { return s.Kind + " " + s.Namespace + "/" + s.Na
 // match, the rules of HTTPRoute decide.
 type Route struct {
 	Source Source `json:"source"`
+	// Via is the namespace of the Gateway that has admitted the source, if it is another one.
+	Via string `json:"via,omitempty"`
 	// Created is the source's creation time, in seconds since 1970.
 	Created  int64     `json:"created"`
 	Bindings []Binding `json:"bindings"`

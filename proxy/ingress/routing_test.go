@@ -29,6 +29,36 @@ routes:
 	}
 }
 
+// TestOwnedHosts checks that less specific rules only get a host with an owner if that admits them. All are of the namespace shop.
+func TestOwnedHosts(t *testing.T) {
+	f := newFixture(t)
+	f.setEndpoints("web", f.backend(echo))
+	const rules = `
+owns: [owned.test, shared.test, a.apps.test, "*.wild.test"]
+holds: {held.test: 1}
+guests: {shared.test: [shop]}
+hosts: [{port: 443, stream: {source: {namespace: shop}}}]
+routes:
+- {}
+- {bindings: [{port: 80, host: "*.apps.test"}]}
+- {source: {kind: HTTPRoute}, via: infra, matches: [{path: {type: Prefix, value: /via}, rank: 4}]}
+`
+	f.configure(rules + "namespace: infra")
+	for target, want := range map[string]string{
+		"other.test/": "Route: 0", "owned.test/": "404", "Owned.Test.:80/": "404", "held.test/": "404", "shared.test/": "Route: 0",
+		"a.apps.test/": "404", "b.apps.test/": "Route: 1", "a.wild.test/": "404", "b.a.wild.test/": "404", "owned.test/via": "Route: 2",
+	} {
+		f.expect(f.ask("GET "+target), want)
+	}
+	if table := f.table.Load(); table.streamHost(443, "owned.test") != nil || table.streamHost(443, "other.test") == nil {
+		t.Error("the stream for all hosts gets an owned one, or not the others")
+	}
+	f.configure(rules + "namespace: shop")
+	f.expect(f.ask("GET owned.test/"), "Route: 0")
+	f.configure(rules + "namespace: infra\nports: [{number: 80, public: 80, exclusive: true}]")
+	f.expect(f.ask("GET owned.test/"), "Route: 0")
+}
+
 func TestPaths(t *testing.T) {
 	f := newFixture(t)
 	f.setEndpoints("web", f.backend(echo))

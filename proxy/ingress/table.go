@@ -7,11 +7,11 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"skiff/internal/grant"
 	"skiff/internal/ingressconfig"
 )
 
@@ -55,6 +55,7 @@ type table struct {
 	nodes          nodes
 	challenges     []ingressconfig.Challenge
 	hosts          map[ingressconfig.Binding]*host
+	owners         map[string]grant.Owner
 	// stats are by source. The zero Source has the requests without a route.
 	stats map[ingressconfig.Source]*stats
 }
@@ -73,7 +74,7 @@ type host struct {
 func newTable(parts map[string]*part, old *table) *table {
 	t := &table{
 		ports: map[uint16]ingressconfig.Port{}, hasStreams: map[uint16]bool{}, hosts: map[ingressconfig.Binding]*host{},
-		stats: map[ingressconfig.Source]*stats{},
+		owners: map[string]grant.Owner{}, stats: map[ingressconfig.Source]*stats{},
 	}
 	for _, name := range slices.Sorted(maps.Keys(parts)) {
 		p := parts[name]
@@ -83,6 +84,9 @@ func newTable(parts map[string]*part, old *table) *table {
 		t.trustedProxies, t.challenges = append(t.trustedProxies, p.config.TrustedProxies...), append(t.challenges, p.config.Challenges...)
 		for _, n := range p.config.Nodes {
 			t.nodes.add(n)
+		}
+		if p.config.Namespace != "" {
+			maps.Insert(t.owners, p.config.Owners())
 		}
 		for _, h := range p.config.Hosts {
 			t.addHost(h, parts)
@@ -134,23 +138,40 @@ func (t *table) addRoute(r *route) {
 // maxHostLength is that of a DNS name.
 const maxHostLength = 253
 
-// candidates yields the hosts that match a name, the most specific one first, and whether a * stands for several labels.
-func (t *table) candidates(port uint16, name string) iter.Seq2[*host, bool] {
-	return func(yield func(*host, bool) bool) {
+// candidate is a host that matches a name.
+type candidate struct {
+	*host
+	// deep means that its * stands for several labels.
+	deep bool
+	// owner has a more specific host that matches the name, too. It is zero if there is none.
+	owner grant.Owner
+}
+
+// admits reports whether the candidate's routes from a source may have the name. via is the namespace of their Gateway.
+func (c candidate) admits(source ingressconfig.Source, via string) bool {
+	return c.owner.Namespace == "" || c.owner.Admits(source.Namespace, via)
+}
+
+// candidates yields the hosts that match a name, the most specific one first.
+func (t *table) candidates(port uint16, name string) iter.Seq[candidate] {
+	return func(yield func(candidate) bool) {
+		var owner grant.Owner
+		shared := !t.ports[port].Exclusive
 		try := func(pattern string, deep bool) bool {
-			h := t.hosts[ingressconfig.Binding{Port: port, Host: pattern}]
-			return h == nil || yield(h, deep)
+			c := candidate{t.hosts[ingressconfig.Binding{Port: port, Host: pattern}], deep, owner}
+			if shared && owner.Namespace == "" {
+				owner = t.owners[pattern]
+			}
+			return c.host == nil || yield(c)
 		}
 		if name != "" && len(name) <= maxHostLength {
 			if !try(name, false) {
 				return
 			}
-			_, parent, ok := strings.Cut(name, ".")
-			for deep := false; ok; deep = true {
-				if !try("*."+parent, deep) {
+			for wildcard, deep := range grant.Wildcards(name) {
+				if !try(wildcard, deep) {
 					return
 				}
-				_, parent, ok = strings.Cut(parent, ".")
 			}
 		}
 		try("", false)
@@ -159,11 +180,11 @@ func (t *table) candidates(port uint16, name string) iter.Seq2[*host, bool] {
 
 // streamHost returns the host whose stream gets the connections for a server name, nil if they are for HTTP.
 func (t *table) streamHost(port uint16, name string) *host {
-	for h, deep := range t.candidates(port, name) {
-		if h.stream != nil {
-			return h
+	for c := range t.candidates(port, name) {
+		if s := c.stream; s != nil && c.admits(s.Source, s.Via) && !(c.deep && s.Source.Kind == "Ingress") {
+			return c.host
 		}
-		if h.isolates(deep) || h.hasRoutes {
+		if c.isolates(c.deep) || c.hasRoutes {
 			break
 		}
 	}
@@ -174,16 +195,17 @@ func (t *table) streamHost(port uint16, name string) *host {
 func (h *host) isolates(deep bool) bool { return h.isolated || h.hasIngress && !deep }
 
 // find returns the match for a request, nil if there is none. The paths that a host leaves out must not go to another
-// tenant. So only routes of Gateway API fall back to those of less specific hosts, because their Gateway admits them all.
+// tenant. So only routes of Gateway API fall back to those of less specific hosts, and a host with an owner, whether or not
+// it has rules, only to those that the owner admits.
 func (t *table) find(x *exchange) *match {
 	onlyRoutes := false
-	for h, deep := range t.candidates(x.port.Number, x.host) {
-		for _, m := range h.matches {
-			if !((deep || onlyRoutes) && m.route.isIngress()) && m.matches(x) {
+	for c := range t.candidates(x.port.Number, x.host) {
+		for _, m := range c.matches {
+			if !((c.deep || onlyRoutes) && m.route.isIngress()) && c.admits(m.route.Source, m.route.Via) && m.matches(x) {
 				return m
 			}
 		}
-		if onlyRoutes = onlyRoutes || h.hasRoutes; h.isolates(deep) {
+		if onlyRoutes = onlyRoutes || c.hasRoutes; c.isolates(c.deep) {
 			break
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/grant"
 	"skiff/internal/informers"
 	"skiff/internal/nodeutil"
 	"skiff/proxy/service"
@@ -155,8 +156,10 @@ func (b *Balancer) sync(ctx context.Context, changed bool) (needed bool, err err
 		b.reporter.annotate(ctx, b.ports.annotation())
 		needed = true
 	}
-	if len(pooled) > 0 || len(b.list(service.NodeAddresses)) > 0 {
+	if len(pooled) > 0 || len(b.onThisNode()) > 0 {
 		errs, needed = append(errs, b.watchOthers()), true
+	} else if len(b.list(others)) > 0 { // this node may get one of their addresses
+		errs = append(errs, b.watchOthers())
 	}
 	if changed || len(pooled) > 0 && b.announcer.checkGuard() {
 		errs = append(errs, b.announce(pooled))
@@ -174,7 +177,7 @@ func (b *Balancer) node() *corev1.Node {
 func (b *Balancer) checkPorts() (err error) {
 	var host service.Host
 	if node := b.node(); node != nil {
-		if host, err = b.ports.check(time.Now(), node, b.list(service.NodeAddresses)); err != nil {
+		if host, err = b.ports.check(time.Now(), node, b.onThisNode()); err != nil {
 			err = fmt.Errorf("find the ports that programs on the box use: %w", err)
 		}
 	}
@@ -190,7 +193,7 @@ func (b *Balancer) announce(services []*corev1.Service) error {
 	b.users = map[netip.Addr][]*corev1.Service{}
 	for _, svc := range services {
 		for _, ingress := range svc.Status.LoadBalancer.Ingress {
-			if a, err := netip.ParseAddr(ingress.IP); err == nil && a.IsGlobalUnicast() && !a.Is4In6() {
+			if a, granted := grant.Address(&ingress); granted && a.IsGlobalUnicast() && !a.Is4In6() {
 				b.users[a] = append(b.users[a], svc)
 			}
 		}

@@ -2,12 +2,14 @@ package lb
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/grant"
 	"skiff/internal/informers"
 	"skiff/internal/nodeutil"
 	"skiff/proxy/service"
@@ -16,11 +18,33 @@ import (
 // bySource is the index of services by service.Source.
 const bySource = "lb-source"
 
-func indexBySource(o any) ([]string, error) {
-	if svc := o.(*corev1.Service); isBalanced(svc) {
-		return []string{string(service.SourceOf(svc))}, nil
+// others is the key in that index of the services with grant.WholeAddresses.
+const others service.Source = "others"
+
+func indexBySource(o any) (keys []string, _ error) {
+	svc := o.(*corev1.Service)
+	if isBalanced(svc) {
+		keys = append(keys, string(service.SourceOf(svc)))
 	}
-	return nil, nil
+	if hasOthers(svc) {
+		keys = append(keys, string(others))
+	}
+	return keys, nil
+}
+
+func hasOthers(svc *corev1.Service) bool { return svc != nil && len(grant.WholeAddresses(svc)) > 0 }
+
+// onThisNode returns the services that may ask for ports of this node's addresses.
+func (b *Balancer) onThisNode() []*corev1.Service {
+	list := b.list(service.NodeAddresses)
+	if node := b.node(); node != nil {
+		for _, svc := range b.list(others) {
+			if slices.ContainsFunc(grant.WholeAddresses(svc), func(a netip.Addr) bool { return nodeutil.HasAddress(node, a) }) {
+				list = append(list, svc)
+			}
+		}
+	}
+	return list
 }
 
 func isBalanced(svc *corev1.Service) bool {
@@ -59,7 +83,9 @@ func watch[T any](informer cache.SharedIndexInformer, changed chan<- struct{}, m
 	return nil
 }
 
-func serviceMatters(old, now *corev1.Service) bool { return isBalanced(old) || isBalanced(now) }
+func serviceMatters(old, now *corev1.Service) bool {
+	return isBalanced(old) || isBalanced(now) || hasOthers(old) || hasOthers(now)
+}
 
 func (b *Balancer) nodeMatters(old, now *corev1.Node) bool {
 	return old == nil || now == nil || now.Name == b.cfg.NodeName || nodeutil.IsReady(old) != nodeutil.IsReady(now)

@@ -9,28 +9,23 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+
+	"skiff/internal/grant"
 )
 
 // Source is where Skiff's own load balancer takes a Service's addresses from. It is the type of a
-// condition in the Service's status, which only the controller can write.
+// condition in the Service's status, which tenants cannot write.
 type Source string
 
 const (
 	// NodeAddresses means that each address belongs to a node, and that only this node forwards it.
-	NodeAddresses Source = "skiff.io/NodeAddresses"
+	NodeAddresses Source = grant.NodeAddressesCondition
 	// PoolAddresses means that every node forwards the addresses, and that one announces each.
-	PoolAddresses Source = "skiff.io/PoolAddresses"
+	PoolAddresses Source = grant.PoolAddressesCondition
 )
 
 // SourceOf returns the source of a Service's addresses, "" if Skiff's load balancer does not handle it.
-func SourceOf(svc *corev1.Service) Source {
-	for i := range svc.Status.Conditions {
-		if s := Source(svc.Status.Conditions[i].Type); s == NodeAddresses || s == PoolAddresses {
-			return s
-		}
-	}
-	return ""
-}
+func SourceOf(svc *corev1.Service) Source { return Source(grant.BuiltIn(svc)) }
 
 // Port is a port number of a protocol.
 type Port struct {
@@ -103,9 +98,9 @@ func (c *compiler) loadBalancerAddresses(ipv4 bool) (addresses []netip.Addr) {
 	}
 	for i := range c.svc.Status.LoadBalancer.Ingress {
 		ingress := &c.svc.Status.LoadBalancer.Ingress[i]
-		addr, err := netip.ParseAddr(ingress.IP)
+		addr, granted := grant.Address(ingress)
 		switch {
-		case err != nil || addr.Is4() != ipv4 || ingress.IPMode != nil && *ingress.IPMode != corev1.LoadBalancerIPModeVIP:
+		case !granted || addr.Is4() != ipv4:
 		case source == NodeAddresses && !slices.Contains(c.node.Host.Addresses, addr):
 		case source != "" && !Granted(ingress, port):
 		default:
@@ -121,6 +116,17 @@ func (c *compiler) loadBalancerAddresses(ipv4 bool) (addresses []netip.Addr) {
 		}
 	}
 	return addresses
+}
+
+// onNode decides on a frontend at one of the service's grant.WholeAddresses. If that is the address of a node, only this
+// node forwards it, as with Skiff's own load balancer. reason is empty unless no node does.
+func (c *compiler) onNode(field Field, f Frontend) (forward bool, reason string) {
+	own := slices.Contains(c.node.IPs, f.Addr) || slices.Contains(c.node.Host.Addresses, f.Addr)
+	if field != ExternalIPs && (field != LoadBalancerIngress || SourceOf(c.svc) != "") || !own && !c.node.Reserved.IsReported(f.Addr) {
+		return true, ""
+	}
+	reason = grant.OnNode(f.Port, false)
+	return own && grant.OnNode(f.Port, !c.node.Host.Free[Port{f.Protocol, f.Port}]) == "", reason
 }
 
 // sourceRanges returns the ranges of the clients that may use a Service's load balancer. The

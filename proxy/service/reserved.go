@@ -23,13 +23,16 @@ type Ranges struct {
 }
 
 // Reserved determines the frontends that no Service can have, no matter which of its fields
-// requests them: packets to them are for the cluster itself, for pods, or for other Services. It is
+// requests them: packets to them are for the cluster itself, for pods, or for other Services. What
+// tenants get is up to package grant; this guards against mistakes of those who grant. It is
 // immutable. nil reserves nothing.
 type Reserved struct {
 	ranges Ranges
 	// nodes are the addresses of all nodes and API servers.
 	nodes map[netip.Addr]bool
-	ports map[Port]bool
+	// reported are those of them that a Node has in its status.
+	reported map[netip.Addr]bool
+	ports    map[Port]bool
 	// exclusive are the added ranges that only have services.
 	exclusive []netip.Prefix
 }
@@ -49,6 +52,7 @@ func Reserve(ranges Ranges, nodes []*corev1.Node, apiServers []*discoveryv1.Endp
 			}
 		}
 	}
+	r.reported = maps.Clone(r.nodes)
 	for _, slice := range apiServers {
 		for _, p := range slice.Ports {
 			if p.Port != nil {
@@ -86,7 +90,7 @@ func (r *Reserved) Exclusive() []netip.Prefix {
 
 // Equal reports whether both reserve the same frontends. They must have the same configured ranges.
 func (r *Reserved) Equal(o *Reserved) bool {
-	return r != nil && o != nil && maps.Equal(r.nodes, o.nodes) && maps.Equal(r.ports, o.ports) && r.SameRanges(o)
+	return r != nil && o != nil && maps.Equal(r.nodes, o.nodes) && maps.Equal(r.reported, o.reported) && maps.Equal(r.ports, o.ports) && r.SameRanges(o)
 }
 
 // SameRanges reports whether both treat added ranges alike.
@@ -97,6 +101,9 @@ func (r *Reserved) SameRanges(o *Reserved) bool {
 
 // IsNode reports whether a node or an API server has an address.
 func (r *Reserved) IsNode(a netip.Addr) bool { return r != nil && r.nodes[a] }
+
+// IsReported reports whether a Node has an address in its status.
+func (r *Reserved) IsReported(a netip.Addr) bool { return r != nil && r.reported[a] }
 
 // IsNodesPort reports whether nodes or API servers need a port of their addresses.
 func (r *Reserved) IsNodesPort(p Port) bool { return r != nil && r.ports[p] }

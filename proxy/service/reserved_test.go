@@ -122,3 +122,18 @@ func TestEndpointsElsewhere(t *testing.T) {
 		}
 	}
 }
+
+// TestAddressOfAnotherNode checks that only its node forwards an address, because only that knows which ports are free.
+func TestAddressOfAnotherNode(t *testing.T) {
+	svc := &corev1.Service{Spec: corev1.ServiceSpec{
+		Type: corev1.ServiceTypeLoadBalancer, ClusterIP: "10.43.0.20", ClusterIPs: []string{"10.43.0.20"}, ExternalIPs: []string{"192.0.2.2"},
+		Ports: []corev1.ServicePort{{Port: 22}, {Port: 30080}},
+	}}
+	svc.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: "192.0.2.2"}}
+	if rules := service.Compile(service.Node{Reserved: reserved()}, svc, nil); len(rules) != 2 {
+		t.Errorf("rules are %v, want those of the cluster IP", rules)
+	}
+	if refused := service.Refusals(reserved(), svc); len(refused) != 2 || refused[0].Frontend.Port != 30080 {
+		t.Errorf("refusals are %v, want the node port in both fields", refused)
+	}
+}

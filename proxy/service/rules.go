@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -151,8 +152,11 @@ func (c *compiler) sources(balancer netip.Addr) (allowed []netip.Prefix) {
 // must be added with this method.
 func (c *compiler) add(field Field, addr netip.Addr, port int32, b *Backend) {
 	f := Frontend{Addr: addr, Protocol: protocolOf(c.port.Protocol), Port: uint16(port)}
-	if reason := c.node.Reserved.Refuse(field, f); reason != "" {
+	forward, reason := c.onNode(field, f)
+	if reason = cmp.Or(c.node.Reserved.Refuse(field, f), reason); reason != "" {
 		c.refused = append(c.refused, Refusal{field, f, reason})
+	}
+	if reason != "" || !forward {
 		return
 	}
 	switch {

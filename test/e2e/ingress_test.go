@@ -121,8 +121,8 @@ func TestIngress(t *testing.T) {
 	s.server.Kubectl("delete", "ingress", "shop")
 	eventually(t, "nothing is left", func() error {
 		left := s.server.Kubectl("get", "secrets,services,endpointslices", "-n", "kube-system", "-o", "name")
-		if b.CloseIdleConnections(); strings.Count(left, "skiff-ingress") != 1 || !strings.Contains(fmt.Sprint(b.check("http://shop.test/", "")), "refused") {
-			return fmt.Errorf("the port is open, or there is more than the CA in:\n%s", left)
+		if b.CloseIdleConnections(); strings.Count(left, "skiff-ingress") != 2 || !strings.Contains(fmt.Sprint(b.check("http://shop.test/", "")), "refused") {
+			return fmt.Errorf("the port is open, or there is more than the CA and the record of the host's owner in:\n%s", left)
 		}
 		return nil
 	})

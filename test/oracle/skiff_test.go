@@ -87,8 +87,8 @@ func newSkiff(t *testing.T) http.RoundTripper {
 		Admission: slices.DeleteFunc(
 			plugins.New(plugins.Deps{Informers: informers, Client: admin, Authorizer: rights, Params: params}),
 			func(p admission.Plugin) bool {
-				// The first is off by default in upstream, and the second does not exist there.
-				return p.Name() == "DenyServiceExternalIPs" || p.Name() == "UnsupportedFeatureWarning"
+				// The first is off by default in upstream, and the others do not exist there.
+				return p.Name() == "DenyServiceExternalIPs" || p.Name() == "UnsupportedFeatureWarning" || p.Name() == "AddressRestriction"
 			},
 		),
 		Logger: slog.New(slog.DiscardHandler),

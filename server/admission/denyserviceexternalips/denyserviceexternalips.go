@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
+	"skiff/internal/grant"
 	"skiff/server/admission"
 )
 
@@ -78,5 +79,8 @@ func (p *Plugin) free(svc *corev1.Service, addr netip.Addr) error {
 func has(svc *corev1.Service, addr netip.Addr) bool {
 	is := func(ip string) bool { a, err := netip.ParseAddr(ip); return err == nil && a == addr }
 	return slices.ContainsFunc(svc.Spec.ExternalIPs, is) ||
-		slices.ContainsFunc(svc.Status.LoadBalancer.Ingress, func(i corev1.LoadBalancerIngress) bool { return is(i.IP) })
+		slices.ContainsFunc(svc.Status.LoadBalancer.Ingress, func(i corev1.LoadBalancerIngress) bool {
+			a, granted := grant.Address(&i)
+			return granted && a == addr
+		})
 }

@@ -20,6 +20,7 @@ import (
 
 	"skiff/internal/informers"
 	"skiff/server/admission"
+	"skiff/server/admission/addressrestriction"
 	"skiff/server/admission/alwayspullimages"
 	"skiff/server/admission/certificates"
 	"skiff/server/admission/defaultingressclass"
@@ -108,6 +109,12 @@ var table = []row{
 	{name: "DenyServiceExternalIPs", mode: alwaysOn, new: func(b *builder) admission.Plugin {
 		return &denyserviceexternalips.Plugin{Allowed: b.ExternalIPs, Services: b.Informers.Services().Lister()}
 	}},
+	{name: "AddressRestriction", mode: alwaysOn, new: func(b *builder) admission.Plugin {
+		return &addressrestriction.Plugin{
+			Authorizer: b.Authorizer, Identity: node.Identity, ExternalIPs: b.ExternalIPs, PodCIDRs: b.PodCIDRs, Nodes: b.Informers.Nodes().Lister(),
+			Pods: b.Informers.Pods().Lister(), Services: b.Informers.Services().Lister(), ServiceCIDRs: b.Informers.ServiceCIDRs().Lister(),
+		}
+	}},
 	{name: "NodeDeclaredFeatureValidator", new: func(b *builder) admission.Plugin {
 		return nodedeclaredfeatures.Plugin{GetNode: b.Informers.Nodes().Lister().Get}
 	}},
@@ -157,6 +164,8 @@ type Deps struct {
 	Tolerations defaulttolerationseconds.Plugin
 	// ExternalIPs are the ranges that services may use in spec.externalIPs.
 	ExternalIPs []netip.Prefix
+	// PodCIDRs are the ranges of all pods.
+	PodCIDRs []netip.Prefix
 	// ServiceLB is set if Skiff gives addresses to services of type LoadBalancer.
 	ServiceLB bool
 	// NetworkPolicies is set if Skiff enforces them.

@@ -13,6 +13,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"skiff/internal/grant"
 	"skiff/internal/ingressconfig"
 	"skiff/internal/nodeutil"
 	"skiff/server/controllers/ingress/translate"
@@ -95,6 +96,39 @@ func nodeEndpoint(nodes []*corev1.Node, ports []uint16) endpoint {
 		}
 	}
 	return e
+}
+
+// isBalanced reports whether a service has a TCP port on the address of one of the nodes. It would lose that if the proxy
+// began to listen, because programs on a box take precedence. The ports of Ingresses do so on purpose.
+func (r *reconciler) isBalanced(nodes []*corev1.Node, port int32) bool {
+	if port == translate.HTTPPort || port == translate.HTTPSPort || r.isOpen(uint16(port)) {
+		return false
+	}
+	for _, svc := range list[corev1.Service](r.objects.services) {
+		if !slices.ContainsFunc(svc.Spec.Ports, func(p corev1.ServicePort) bool { return p.Port == port && p.Protocol == corev1.ProtocolTCP }) {
+			continue
+		}
+		for _, a := range grant.AddressesWith(svc, corev1.ProtocolTCP, port) {
+			if slices.ContainsFunc(nodes, func(n *corev1.Node) bool { return nodeutil.HasAddress(n, a) }) {
+				return r.objects.Service(svc.Namespace, svc.Name) != nil // its changes now trigger the controller
+			}
+		}
+	}
+	return false
+}
+
+// isOpen reports whether the proxy has a port already.
+func (r *reconciler) isOpen(port uint16) bool {
+	if r.previous != nil {
+		_, open := r.previous.Ports[port]
+		return open
+	}
+	secret := r.objects.Secret(ingressconfig.Namespace, portsSecret)
+	if secret == nil {
+		return false
+	}
+	config, _ := ingressconfig.Decode(secret) // if it is damaged, no port is open
+	return slices.ContainsFunc(config.Ports, func(p ingressconfig.Port) bool { return p.Number == port })
 }
 
 // nodeWarnings returns the warnings about where the proxy runs.

@@ -13,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/internal/grant"
 	"skiff/internal/ingressconfig"
 	"skiff/server/controllers/ingress/translate"
 	"skiff/server/reconcile"
@@ -85,14 +86,13 @@ func (r *reconciler) ensureSecret(ctx context.Context, name string, data map[str
 }
 
 // publishedOwners returns the owners of host names as an earlier leader has left them.
-func (r *reconciler) publishedOwners() map[string]string {
-	owners := map[string]string{}
+func (r *reconciler) publishedOwners() map[string]grant.Owner {
+	owners := map[string]grant.Owner{}
 	for name, s := range r.publishedSecrets() {
 		if namespace, ok := strings.CutPrefix(name, routesPrefix); ok {
 			config, _ := ingressconfig.Decode(s) // if it is damaged, age decides
-			for _, host := range config.Owns {
-				owners[host] = namespace
-			}
+			config.Namespace = namespace
+			maps.Insert(owners, config.Owners())
 		}
 	}
 	return owners

@@ -73,7 +73,8 @@ func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result,
 	if delay := r.throttle.delay(r.Clock.Now()); delay > 0 {
 		return reconcile.Result{RequeueAfter: delay}, nil
 	}
-	in, wait, err := r.input(ctx)
+	nodes := r.chooseNodes()
+	in, wait, err := r.input(ctx, nodes)
 	if err != nil || wait > 0 {
 		return reconcile.Result{RequeueAfter: wait}, err
 	}
@@ -86,7 +87,6 @@ func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result,
 		requests[host] = certificates.Request(request)
 	}
 	r.issuer.SetRequests(requests)
-	nodes := r.chooseNodes()
 	err = r.publish(ctx, out)
 	endpoints, servicesErr := r.ensureServices(ctx, out, nodes)
 	r.objects.finish()
@@ -102,7 +102,7 @@ func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result,
 }
 
 // input returns how long to wait if policies are not known yet.
-func (r *reconciler) input(ctx context.Context) (in translate.Input, wait time.Duration, err error) {
+func (r *reconciler) input(ctx context.Context, nodes []*corev1.Node) (in translate.Input, wait time.Duration, err error) {
 	in = translate.Input{Now: r.Clock.Now(), Objects: r.objects, LoadBalancers: r.LoadBalancers}
 	if r.Disabled {
 		return in, 0, nil
@@ -115,6 +115,7 @@ func (r *reconciler) input(ctx context.Context) (in translate.Input, wait time.D
 			in.ReservedPorts = append(in.ReservedPorts, p.HostPort)
 		}
 	}
+	in.Balanced = func(port int32) bool { return r.isBalanced(nodes, port) }
 	if r.previous != nil {
 		in.Previous = r.previous.Allocations
 	} else {

@@ -153,7 +153,7 @@ func (r *reconciler) plan(balancers []*balancer, foreign []*corev1.Service) erro
 	}
 	reserved := service.Reserve(r.ranges, nodes, servers)
 	assignPoolAddresses(inPools, foreign, r.cfg.Pools, reserved)
-	return r.assignNodeAddresses(onNodes, r.hostsOf(nodes), reserved)
+	return r.assignNodeAddresses(onNodes, foreign, r.hostsOf(nodes), reserved)
 }
 
 // write changes a service's status if it differs, and records events about what is new.

@@ -56,11 +56,19 @@ func (r *reconciler) canBeOfNode(a netip.Addr) bool {
 }
 
 // assignNodeAddresses plans the balancers that use the addresses of nodes. They are sorted by age.
-func (r *reconciler) assignNodeAddresses(balancers []*balancer, hosts []host, reserved *service.Reserved) error {
+// foreign are the services of other load balancers.
+func (r *reconciler) assignNodeAddresses(balancers []*balancer, foreign []*corev1.Service, hosts []host, reserved *service.Reserved) error {
 	holders := portHolders{}
 	for _, b := range balancers {
 		if service.SourceOf(b.svc) == service.NodeAddresses {
 			holders.keep(b.svc, allNodes)
+		}
+	}
+	for _, svc := range foreign {
+		if slices.ContainsFunc(addressesOf(&svc.Status), reserved.IsReported) {
+			for _, p := range svc.Spec.Ports {
+				holders.take(svc, frontend{allNodes, service.PortOf(p.Protocol, p.Port)})
+			}
 		}
 	}
 	// The status of a service does not show its ports while it has no address, for example while its only

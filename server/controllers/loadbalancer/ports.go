@@ -5,6 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"skiff/internal/grant"
 	"skiff/proxy/service"
 )
 
@@ -23,8 +24,9 @@ var allNodes netip.Addr
 func (h portHolders) keep(svc *corev1.Service, addr netip.Addr) {
 	granted := map[service.Port]bool{}
 	for _, ingress := range svc.Status.LoadBalancer.Ingress {
+		a, forwarded := grant.Address(&ingress)
 		for _, p := range ingress.Ports {
-			if p.Error == nil && (addr == allNodes || ingress.IP == addr.String()) {
+			if forwarded && p.Error == nil && (addr == allNodes || a == addr) {
 				granted[service.PortOf(p.Protocol, p.Port)] = true
 			}
 		}

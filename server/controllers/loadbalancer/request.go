@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"skiff/internal/grant"
 )
 
 // The annotations with which a service chooses its addresses. Skiff's come first, then MetalLB's
@@ -126,10 +128,10 @@ func ofFamily(addresses []netip.Addr, ipv4 bool) netip.Addr {
 	return netip.Addr{}
 }
 
-// addressesOf returns the addresses in a service's status.
+// addressesOf returns the granted addresses in a service's status.
 func addressesOf(status *corev1.ServiceStatus) (addresses []netip.Addr) {
 	for i := range status.LoadBalancer.Ingress {
-		if a, err := netip.ParseAddr(status.LoadBalancer.Ingress[i].IP); err == nil {
+		if a, granted := grant.Address(&status.LoadBalancer.Ingress[i]); granted {
 			addresses = append(addresses, a)
 		}
 	}

@@ -1,11 +1,13 @@
 // Package serviceaddresswarning records a warning event for Services that request addresses or
-// ports that belong to the cluster itself. Nodes ignore these (package proxy/service).
+// ports that they are not granted (package grant), or that belong to the cluster itself. Nodes
+// ignore these (package proxy/service).
 package serviceaddresswarning
 
 import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -21,7 +23,9 @@ import (
 	"k8s.io/client-go/tools/record"
 
 	"skiff/internal/clusterinfo"
+	"skiff/internal/grant"
 	"skiff/internal/informers"
+	"skiff/internal/nodeutil"
 	"skiff/proxy/service"
 	"skiff/server/reconcile"
 )
@@ -36,10 +40,10 @@ type Config struct {
 // New returns the controller. Its keys are those of Services. If a node gets an address that a
 // Service already requests, the event is recorded only when the Service changes.
 func New(f informers.Factory, events record.EventRecorder, cfg Config) reconcile.Controller {
-	services, nodes, slices := f.Services(), f.Nodes(), f.EndpointSlices()
+	services, nodes, endpoints := f.Services(), f.Nodes(), f.EndpointSlices()
 	r := &reconciler{
 		ranges:   service.Ranges{ServiceCIDRs: cfg.ServiceCIDRs, PodCIDRs: cfg.ClusterCIDRs, Ports: cfg.ReservedPorts},
-		services: services.Lister(), nodes: nodes.Lister(), slices: slices.Lister(), cidrs: f.ServiceCIDRs().Lister(), events: events,
+		services: services.Lister(), nodes: nodes.Lister(), slices: endpoints.Lister(), cidrs: f.ServiceCIDRs().Lister(), events: events,
 	}
 	return reconcile.Controller{
 		Name: "service-address", Reconciler: r,
@@ -47,8 +51,8 @@ func New(f informers.Factory, events record.EventRecorder, cfg Config) reconcile
 			if now != nil && service.External(now) && (old == nil || !sameAddresses(old, now)) {
 				enqueue(reconcile.Key(now))
 			}
-		})},
-		Reads: []cache.SharedIndexInformer{nodes.Informer(), slices.Informer(), f.ServiceCIDRs().Informer()},
+		}), reconcile.Watch(nodes.Informer(), r.nodeChanged)},
+		Reads: []cache.SharedIndexInformer{endpoints.Informer(), f.ServiceCIDRs().Informer()},
 	}
 }
 
@@ -95,7 +99,49 @@ func (r *reconciler) Reconcile(_ context.Context, key string) (reconcile.Result,
 	if refused := service.Refusals(service.Reserve(ranges, nodes, servers), svc); len(refused) > 0 {
 		r.events.Event(svc, corev1.EventTypeWarning, "AddressReserved", message(refused))
 	}
+	for i := range svc.Status.LoadBalancer.Ingress {
+		if entry := &svc.Status.LoadBalancer.Ingress[i]; grant.Withheld(entry) {
+			r.events.Eventf(svc, corev1.EventTypeWarning, "AddressNotGranted",
+				"status.loadBalancer.ingress: nodes do not forward %s, because it was written without permission to update services/status in all namespaces", entry.IP)
+			break
+		}
+	}
+	for _, n := range nodes {
+		if port, ok := portInUse(n, svc); ok {
+			r.events.Eventf(svc, corev1.EventTypeWarning, "PortInUse", "port %s has no effect on the node %s: %s", port, n.Name, grant.OnNode(port.Number, true))
+			break
+		}
+	}
 	return reconcile.Result{}, nil
+}
+
+// nodeChanged finds the services that a node has begun to refuse a port.
+func (r *reconciler) nodeChanged(old, now *corev1.Node, enqueue func(string)) {
+	if old == nil || now == nil || old.Annotations[service.AnnotationPortsInUse] == now.Annotations[service.AnnotationPortsInUse] {
+		return
+	}
+	services, _ := r.services.List(labels.Everything()) // a cache does not fail
+	for _, svc := range services {
+		if port, ok := portInUse(now, svc); ok {
+			if before, _ := portInUse(old, svc); before != port {
+				enqueue(reconcile.Key(svc))
+			}
+		}
+	}
+}
+
+// portInUse returns a port that a service asks for on a node's address, and that a program there listens on. Skiff's
+// own load balancer reports its ports itself.
+func portInUse(n *corev1.Node, svc *corev1.Service) (service.Port, bool) {
+	if slices.ContainsFunc(grant.WholeAddresses(svc), func(a netip.Addr) bool { return nodeutil.HasAddress(n, a) }) {
+		inUse := service.PortsInUse(n)
+		for _, p := range svc.Spec.Ports {
+			if port := service.PortOf(p.Protocol, p.Port); slices.Contains(inUse, port) {
+				return port, true
+			}
+		}
+	}
+	return service.Port{}, false
 }
 
 // maxRefusals is the maximum number of refusals in an event.

@@ -64,8 +64,8 @@ func (t *translator) certificate(o object, namespace, name string) (userCertific
 	}
 	if !t.Now.Before(leaf.NotAfter) {
 		t.warn(o, "CertificateExpired", "The certificate in the Secret %s/%s expired at %s: clients refuse it", namespace, name, leaf.NotAfter.UTC().Format(time.RFC3339))
-	} else if t.out.Expiry.IsZero() || leaf.NotAfter.Before(t.out.Expiry) {
-		t.out.Expiry = leaf.NotAfter
+	} else {
+		t.expireAt(leaf.NotAfter)
 	}
 	return userCertificate{secret, leaf}, nil
 }

@@ -159,7 +159,7 @@ func (t *translator) closeHosts() {
 		}
 		for i, r := range c.Routes {
 			if err := cmp.Or(convertAll(r.Bindings, why)...); err != nil && r.Error == nil {
-				c.Routes[i], reasons[r.Source] = ingressconfig.Route{Source: r.Source, Created: r.Created, Bindings: r.Bindings, Matches: r.Matches, Error: closed}, err
+				c.Routes[i], reasons[r.Source] = ingressconfig.Route{Source: r.Source, Via: r.Via, Created: r.Created, Bindings: r.Bindings, Matches: r.Matches, Error: closed}, err
 			}
 		}
 		for _, h := range c.Hosts {

@@ -12,14 +12,12 @@ import (
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"skiff/internal/grant"
 	"skiff/internal/ingressconfig"
 )
 
 // The ports of the nodes to which load balancers forward. They are below those of node ports and of outgoing connections.
 const firstTargetPort, lastTargetPort = 10400, 11399
-
-// The default range of node ports.
-const firstNodePort, lastNodePort = 30000, 32767
 
 // Gateway is a Gateway of the built-in proxy.
 type Gateway struct {
@@ -99,10 +97,12 @@ func (t *translator) bind(l *listener) *Problem {
 		if l.port = t.targetPort(GatewayPort{g.Object.Namespace, g.Object.Name, public}); l.port == 0 {
 			return unavailable("The Gateways of the cluster have too many ports")
 		}
-	} else if slices.Contains(t.ReservedPorts, public) || public >= firstTargetPort && public <= lastTargetPort || public >= firstNodePort && public <= lastNodePort {
+	} else if slices.Contains(t.ReservedPorts, public) || public >= firstTargetPort && public <= lastTargetPort || public >= grant.FirstNodePort && public <= grant.LastNodePort {
 		return unavailable("The nodes need the port %d themselves", public)
+	} else if _, open := t.out.Ports[l.port]; !open && t.Balanced != nil && t.Balanced(public) {
+		return unavailable("A service of the type LoadBalancer has the port %d of the nodes", public)
 	}
-	want := ingressconfig.Port{Number: l.port, Public: uint16(public), TLS: l.isTLS(), StrictSNI: l.isTLS()}
+	want := ingressconfig.Port{Number: l.port, Public: uint16(public), TLS: l.isTLS(), StrictSNI: l.isTLS(), Exclusive: g.HasLoadBalancer}
 	if has, taken := t.out.Ports[l.port]; !taken {
 		t.out.Ports[l.port] = want
 	} else if has.TLS != want.TLS {
@@ -114,8 +114,12 @@ func (t *translator) bind(l *listener) *Problem {
 
 // targetPort returns 0 if none is free. It does not reuse one that has just become free, to which a load balancer may still forward.
 func (t *translator) targetPort(p GatewayPort) uint16 {
-	port := cmp.Or(t.out.TargetPorts[p], t.Previous.TargetPorts[p])
-	if port == 0 {
+	if port := t.out.TargetPorts[p]; port != 0 {
+		return port
+	}
+	port := t.Previous.TargetPorts[p]
+	// Older versions let tenants write the record.
+	if _, shared := t.out.Ports[port]; shared || port < firstTargetPort || port > lastTargetPort {
 		taken := slices.Concat(slices.Collect(maps.Values(t.Previous.TargetPorts)), slices.Collect(maps.Values(t.out.TargetPorts)))
 		for port = firstTargetPort; slices.Contains(taken, port) || slices.Contains(t.ReservedPorts, int32(port)); port++ {
 			if port == lastTargetPort {
@@ -140,6 +144,10 @@ func (t *translator) addGateway(g *Gateway) {
 		}
 		if !g.HasLoadBalancer && !t.mayUse(g.object(), l.host, g.Object.Namespace) {
 			continue // its routes may still have the host, as guests
+		}
+		// The certificate is the same on all addresses.
+		if l.automatic && g.HasLoadBalancer && !t.mayUse(g.object(), l.host, g.Object.Namespace) {
+			l.automatic, l.unresolved = false, problem(gatewayv1.ListenerReasonInvalidCertificateRef, "Skiff provides no certificate for a host of another namespace; see the events of the Gateway")
 		}
 		h := ingressconfig.Host{Binding: ingressconfig.Binding{Port: l.port, Host: l.host}, Isolated: l.host != "" && l.spec.Protocol != gatewayv1.TLSProtocolType}
 		for _, c := range l.certificates {

@@ -189,7 +189,7 @@ func (i *ingress) addTLS(entry networkingv1.IngressTLS, ruleHosts []string) {
 			h.Certificates = i.automatic(i.object, host, missing && !usesCertManager(i.GetAnnotations()))
 		}
 		// A guest must not replace the owner's certificate.
-		if host == "" || i.ownerOf(host).namespace == i.GetNamespace() {
+		if _, owner := i.hosts.Covering(host); host == "" || owner.Namespace == i.GetNamespace() {
 			i.draft.addHost(h)
 		}
 	}
@@ -242,7 +242,7 @@ func (i *ingress) addPath(host string, path networkingv1.HTTPIngressPath) {
 
 // mayPassThrough reports whether the Ingress can have all TLS connections to a host.
 func (i *ingress) mayPassThrough(b ingressconfig.Binding) bool {
-	if i.out.Owners[b.Host] != i.GetNamespace() || i.options.route.BasicAuth != nil || i.options.route.Error != nil {
+	if b.Host == "" || i.out.Owners[b.Host].Namespace != i.GetNamespace() || i.options.route.BasicAuth != nil || i.options.route.Error != nil {
 		i.warn(i.object, "InvalidAnnotation", "Ignoring ssl-passthrough, which needs a host of this namespace, and cannot be combined with authentication")
 		return false
 	}
@@ -274,7 +274,10 @@ func (i *ingress) addDefaults(host string) {
 // claim reports whether the Ingress is the first one with a path.
 func (i *ingress) claim(p hostPath, what string) bool {
 	p.onlyHTTP = i.options.onlyHTTP
-	if first, taken := i.paths[p]; taken {
+	first, taken := i.paths[p]
+	if taken && p.host == "" && first.Namespace != i.GetNamespace() && len(i.spec.TLS) > 0 {
+		return true // for the hosts of its certificates, which the older one does not get
+	} else if taken {
 		i.warn(i.object, "PathConflict", "Ignoring %s, because the %s has it already", what, first)
 		return false
 	}

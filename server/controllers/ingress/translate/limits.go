@@ -16,7 +16,6 @@ const (
 	maxConfigBytes = 600 << 10
 	// maxEntries counts each match once for each of its hosts and ports, and each instruction of a regular expression.
 	maxEntries = 50_000
-	maxHosts   = 1000
 	// maxAttached limits the hosts of all routes on all their listeners, which are found before any rule counts.
 	maxAttached = 4 * maxEntries
 	// maxAutomatic limits the certificates that Skiff provides.
@@ -31,8 +30,8 @@ var errNamespaceFull = errors.New("the namespace has too many hosts, rules or re
 
 // usage is what a namespace has used of its limits.
 type usage struct {
-	bytes, entries, hosts, automatic int
-	attached                         int
+	bytes, entries, automatic int
+	attached                  int
 	// regexps has the size of the regular expressions of each binding.
 	regexps map[ingressconfig.Binding]int
 }

@@ -4,68 +4,93 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"skiff/internal/grant"
 	"skiff/internal/ingressconfig"
 )
 
 // AllowedNamespacesAnnotation lists the other namespaces that may use the host names of an Ingress or a Gateway, or is *.
 const AllowedNamespacesAnnotation = "skiff.io/allowed-namespaces"
 
-// claim is an object's use of host names on the nodes' addresses.
-type claim struct {
-	// object has the age, and holder the namespace and the annotation. For a route, that is its Gateway.
-	object, holder object
-	hosts          []string
+// HostOwnersAnnotation gives host names to namespaces, whoever had them: "shop.example.com=shop, *.example.com=infra". The
+// host * stands for rules without one. It is for classes, which only administrators of the cluster can write.
+const HostOwnersAnnotation = "skiff.io/host-owners"
+
+// maxGuestBytes limits the lists of guests in the configuration of a namespace.
+const maxGuestBytes = 64 << 10
+
+// assignHosts gives each host name to one namespace. Otherwise a tenant could add /login to another one's site.
+func (t *translator) assignHosts() {
+	previous := maps.Clone(t.Previous.Owners)
+	maps.DeleteFunc(previous, func(_ string, o grant.Owner) bool {
+		return o.Namespace == "" || t.Objects.NamespaceLabels(o.Namespace) == nil // each namespace has a label with its name
+	})
+	t.hosts = grant.AssignHosts(grant.HostRequests{Now: t.Now, Assigned: t.assignedHosts(), Previous: previous, Claims: t.claims()})
+	t.out.Owners = t.hosts.Owners
+	t.expireAt(t.hosts.NextRelease())
+	guestBytes := map[string]int{}
+	for _, host := range slices.Sorted(maps.Keys(t.out.Owners)) {
+		o := t.out.Owners[host]
+		if len(o.Guests) > 0 && guestBytes[o.Namespace] <= maxGuestBytes {
+			guestBytes[o.Namespace] += len(host) + sizeOf(o.Guests)
+		}
+		if guestBytes[o.Namespace] > maxGuestBytes {
+			o.Guests = nil
+		}
+		t.config(o.Namespace).AddOwner(host, o)
+	}
 }
 
-// assignHosts gives each host name to one namespace: the one that had it, or else that of the oldest object. Otherwise a tenant
-// could add /login to another one's site. Age alone is not enough, because old objects can be edited.
-func (t *translator) assignHosts() {
-	claims := t.claims()
-	slices.SortStableFunc(claims, func(a, b claim) int { return compareAge(a.object, b.object) })
-	each := func(f func(c claim, namespace, host string)) {
-		for _, c := range claims {
-			for _, host := range c.hosts {
-				if host != "" { // belongs to everyone
-					f(c, c.holder.GetNamespace(), host)
-				}
+// assignedHosts reads HostOwnersAnnotation.
+func (t *translator) assignedHosts() map[string]string {
+	var classes []object
+	for _, c := range oldestFirst(t.IngressClasses) {
+		if c.Spec.Controller == IngressController {
+			classes = append(classes, object{c, networkingv1.SchemeGroupVersion.String(), "IngressClass"})
+		}
+	}
+	for _, c := range t.out.Classes {
+		classes = append(classes, object{c.Object, c.Object.APIVersion, "GatewayClass"})
+	}
+	assigned := map[string]string{}
+	for _, c := range classes {
+		for _, item := range splitList(c.GetAnnotations()[HostOwnersAnnotation]) {
+			host, namespace, _ := strings.Cut(item, "=")
+			if len(validation.IsDNS1123Label(namespace)) > 0 || host != "*" && len(validation.IsDNS1123Subdomain(strings.TrimPrefix(host, "*."))) > 0 {
+				t.warn(c, "InvalidAnnotation", "Ignoring %q in the annotation %s: expected HOST=NAMESPACE, in lower case", item, HostOwnersAnnotation)
+			} else if host == "*" {
+				assigned[""] = namespace
+			} else {
+				assigned[host] = namespace
 			}
 		}
 	}
-	assign := func(namespace, host string) {
-		if u := t.usageOf(namespace); t.out.Owners[host] == "" && u.hosts < maxHosts {
-			t.out.Owners[host] = namespace
-			u.hosts++
-		}
-	}
-	each(func(c claim, namespace, host string) {
-		key := ownedHost{namespace, host}
-		if guests := c.holder.GetAnnotations()[AllowedNamespacesAnnotation]; guests != "" && !slices.Contains(t.guests[key], guests) {
-			t.guests[key] = append(t.guests[key], guests)
-		}
-		if t.Previous.Owners[host] == namespace {
-			assign(namespace, host)
-		}
-	})
-	each(func(_ claim, namespace, host string) {
-		if o := t.ownerOf(host); o.namespace == "" || t.admitsAny(o, namespace) {
-			assign(namespace, host)
-		}
-	})
-	for _, host := range slices.Sorted(maps.Keys(t.out.Owners)) {
-		c := t.config(t.out.Owners[host])
-		c.Owns = append(c.Owns, host)
-	}
+	return assigned
 }
 
-func (t *translator) claims() (claims []claim) {
+func splitList(text string) []string {
+	return strings.Fields(strings.ReplaceAll(text, ",", " "))
+}
+
+// claims returns the uses of host names on the nodes' addresses, and those for which Skiff provides certificates.
+func (t *translator) claims() (claims []grant.Claim) {
+	// holder has the namespace and the annotation. For a route, that is its Gateway.
+	type use struct {
+		object, holder object
+		hosts          []string
+	}
+	var uses []use
 	for _, ing := range t.out.Ingresses {
-		claims = append(claims, claim{ingressObject(ing), ingressObject(ing), hostsOf(ing)})
+		uses = append(uses, use{ingressObject(ing), ingressObject(ing), append(hostsOf(ing), t.certifiedHosts(ing)...)})
 	}
 	for _, g := range t.out.Gateways {
 		for _, l := range g.listeners {
-			if !g.HasLoadBalancer && l.isUsable() {
-				claims = append(claims, claim{g.object(), g.object(), []string{l.host}})
+			if (!g.HasLoadBalancer || l.automatic) && l.isUsable() {
+				uses = append(uses, use{g.object(), g.object(), []string{l.host}})
 			}
 		}
 	}
@@ -73,51 +98,108 @@ func (t *translator) claims() (claims []claim) {
 		for _, p := range r.parents {
 			for _, a := range p.attachments {
 				if g := a.listener.gateway; !g.HasLoadBalancer && a.listener.isUsable() {
-					claims = append(claims, claim{r.object, g.object(), a.hosts})
+					uses = append(uses, use{r.object, g.object(), a.hosts})
 				}
 			}
+		}
+	}
+	slices.SortStableFunc(uses, func(a, b use) int { return compareAge(a.object, b.object) })
+	guests := map[ingressconfig.Source][]string{}
+	for _, u := range uses {
+		holder := u.holder.source()
+		if _, known := guests[holder]; !known {
+			guests[holder] = splitList(u.holder.GetAnnotations()[AllowedNamespacesAnnotation])
+		}
+		for _, host := range u.hosts {
+			claims = append(claims, grant.Claim{Namespace: holder.Namespace, Host: host, Deep: u.object.hasDeepWildcards(), Guests: guests[holder]})
 		}
 	}
 	return claims
 }
 
-// ownedHost is a host name or a wildcard of a namespace.
-type ownedHost struct{ namespace, host string }
-
-// ownerOf returns the owner of a host or else of the wildcard above it, whose requests and certificate it would get. The
-// namespace is empty if there is neither.
-func (t *translator) ownerOf(host string) ownedHost {
-	if _, parent, ok := strings.Cut(host, "."); ok && t.out.Owners[host] == "" && t.out.Owners["*."+parent] != "" {
-		host = "*." + parent
+// certifiedHosts returns the names for which an Ingress without hosts has a certificate. Clients reach it under these.
+func (t *translator) certifiedHosts(ing *networkingv1.Ingress) (hosts []string) {
+	if !slices.Contains(ruleHosts(ing), "") {
+		return nil
 	}
-	return ownedHost{t.out.Owners[host], host}
-}
-
-// admitsAny reports whether any of the namespaces is the owner or its guest.
-func (t *translator) admitsAny(o ownedHost, namespaces ...string) bool {
-	for _, guests := range t.guests[o] {
-		for guest := range strings.SplitSeq(guests, ",") {
-			if guest = strings.TrimSpace(guest); guest == "*" || slices.Contains(namespaces, guest) {
-				return true
+	for _, entry := range ing.Spec.TLS {
+		if len(entry.Hosts) > 0 || entry.SecretName == "" || len(hosts) >= grant.MaxHosts {
+			continue
+		}
+		if secret := t.Objects.Secret(ing.Namespace, entry.SecretName); secret != nil {
+			if leaf, err := t.Objects.Certificate(secret); err == nil {
+				for _, name := range leaf.DNSNames {
+					// Not wildcards: such a certificate is the default for the hosts of all namespaces.
+					if name = strings.ToLower(name); len(validation.IsDNS1123Subdomain(name)) == 0 {
+						hosts = append(hosts, name)
+					}
+				}
 			}
 		}
 	}
-	return slices.Contains(namespaces, o.namespace)
+	return hosts
 }
+
+func (o object) hasDeepWildcards() bool { return o.kind != "Ingress" }
+
+// hostUse and hostRefusal remember why a host is refused, which for a wildcard takes a search of the hosts below it.
+type (
+	hostUse struct {
+		host, namespaces string
+		deep             bool
+	}
+	hostRefusal struct {
+		obstacle string
+		owner    grant.Owner
+	}
+)
 
 // mayUse reports whether any of the namespaces may use a host name. If not, it warns the object's owner.
 func (t *translator) mayUse(o object, host string, namespaces ...string) bool {
-	owner := t.ownerOf(host)
-	if host == "" || t.admitsAny(owner, namespaces...) {
-		return true
+	key := hostUse{host, strings.Join(namespaces, " "), o.hasDeepWildcards()}
+	refusal, known := t.refusedHosts[key]
+	if !known {
+		var ok bool
+		if refusal.obstacle, refusal.owner, ok = t.hosts.Check(host, key.deep, namespaces...); ok {
+			return true
+		}
+		t.refusedHosts[key] = refusal
 	}
-	if owner.namespace == "" {
-		t.warn(o, "LimitExceeded", "Ignoring the host %s, because the namespace has %d already", host, maxHosts)
-	} else {
+	switch obstacle, owner := refusal.obstacle, refusal.owner; {
+	case owner.Namespace == "":
+		t.warn(o, "LimitExceeded", "Ignoring the host %s, because the namespace has %d already", host, grant.MaxHosts)
+	case host == "":
+		t.warn(o, "HostConflict", "Ignoring the rules without a host, because the annotation %s of the class gives them to the namespace %s", HostOwnersAnnotation, owner.Namespace)
+	case !owner.Until.IsZero():
+		t.warn(o, "HostConflict", "Ignoring the host %s, because the namespace %s has used %s, and keeps it until %s. An administrator of the cluster can move it with the annotation %s of the class",
+			host, owner.Namespace, obstacle, owner.Until.UTC().Format(time.RFC3339), HostOwnersAnnotation)
+	default:
 		t.warn(o, "HostConflict", "Ignoring the host %s, because the namespace %s has %s. An Ingress or Gateway there can share it with the annotation %s",
-			host, owner.namespace, owner.host, AllowedNamespacesAnnotation)
+			host, owner.Namespace, obstacle, AllowedNamespacesAnnotation)
 	}
 	return false
+}
+
+// warnOfLostHosts tells the Ingresses with rules for all hosts about a host that has no rules of its own, and that they do not get even so.
+func (t *translator) warnOfLostHosts() {
+	bare := maps.Clone(t.out.Owners)
+	for _, c := range t.out.Configs {
+		for i := range c.Routes {
+			for _, b := range c.Routes[i].Bindings {
+				delete(bare, b.Host)
+			}
+		}
+	}
+	delete(bare, "")
+	hosts := slices.Sorted(maps.Keys(bare))
+	for _, ing := range t.out.Ingresses {
+		if !slices.Contains(ruleHosts(ing), "") {
+			continue
+		}
+		if i := slices.IndexFunc(hosts, func(h string) bool { return bare[h].Until.IsZero() && !bare[h].Admits(ing.Namespace) }); i >= 0 {
+			t.warn(ingressObject(ing), "HostConflict", "The rules without a host do not apply to %s, because the namespace %s has it", hosts[i], bare[hosts[i]].Namespace)
+		}
+	}
 }
 
 // claimStream reports whether an object is the first one that wants the connections to a binding.

@@ -3,6 +3,7 @@ package translate
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"reflect"
 	"slices"
@@ -193,20 +194,26 @@ func (t *translator) closedBindings(r *Route) map[ingressconfig.Binding]*ingress
 }
 
 func (t *translator) addRules(r *Route, rules []ingressconfig.Route, closed map[ingressconfig.Binding]*ingressconfig.Error, d *draft) {
-	var open []ingressconfig.Binding
-	refused := ingressconfig.Route{Source: r.source(), Created: r.GetCreationTimestamp().Unix()}
-	t.eachBinding(r, func(_ *listener, b ingressconfig.Binding) bool {
-		if closed[b] == nil {
-			open = append(open, b)
-		} else {
-			refused.Bindings, refused.Error = append(refused.Bindings, b), closed[b]
-		}
+	bindings := map[string][]ingressconfig.Binding{}
+	t.eachBinding(r, func(l *listener, b ingressconfig.Binding) bool {
+		bindings[r.via(l)] = append(bindings[r.via(l)], b)
 		return true
 	})
-	for _, rule := range rules {
-		rule.Source, rule.Created, rule.Bindings, refused.Matches = refused.Source, refused.Created, open, rule.Matches
-		d.addRoute(rule)
-		d.addRoute(refused)
+	for _, via := range slices.Sorted(maps.Keys(bindings)) {
+		var open []ingressconfig.Binding
+		refused := ingressconfig.Route{Source: r.source(), Via: via, Created: r.GetCreationTimestamp().Unix()}
+		for _, b := range bindings[via] {
+			if closed[b] == nil {
+				open = append(open, b)
+			} else {
+				refused.Bindings, refused.Error = append(refused.Bindings, b), closed[b]
+			}
+		}
+		for _, rule := range rules {
+			rule.Source, rule.Via, rule.Created, rule.Bindings, refused.Matches = refused.Source, via, refused.Created, open, rule.Matches
+			d.addRoute(rule)
+			d.addRoute(refused)
+		}
 	}
 }
 
@@ -236,6 +243,14 @@ func (t *translator) eachBinding(r *Route, use func(*listener, ingressconfig.Bin
 	}
 }
 
+// via returns the namespace of a listener on the nodes' addresses, whose host names the route shares. It is "" for the route's own.
+func (r *Route) via(l *listener) string {
+	if namespace := l.gateway.Object.Namespace; namespace != r.GetNamespace() && !l.gateway.HasLoadBalancer {
+		return namespace
+	}
+	return ""
+}
+
 func (t *translator) addStreams(r *Route, rules []ingressconfig.Route, closed map[ingressconfig.Binding]*ingressconfig.Error, d *draft) {
 	var backends []ingressconfig.Backend
 	for _, rule := range rules {
@@ -250,7 +265,7 @@ func (t *translator) addStreams(r *Route, rules []ingressconfig.Route, closed ma
 		if l.terminates() && b.Host != l.host {
 			l.streamHosts = append(l.streamHosts, b.Host)
 		}
-		stream := &ingressconfig.Stream{Source: r.source(), Terminate: l.terminates()}
+		stream := &ingressconfig.Stream{Source: r.source(), Via: r.via(l), Terminate: l.terminates()}
 		if closed[b] == nil {
 			stream.Backends = backends
 		}

@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"skiff/internal/grant"
 	"skiff/internal/ingressconfig"
 )
 
@@ -53,6 +54,8 @@ type Input struct {
 	Previous Allocations
 	// ReservedPorts are TCP ports of the nodes that Gateways cannot use.
 	ReservedPorts []int32
+	// Balanced reports whether a load balancer has a TCP port of the nodes that the proxy does not listen on yet. It may be nil.
+	Balanced func(port int32) bool
 	// LoadBalancers gives each Gateway its own address. Otherwise, only those that ask for one do not share the nodes' addresses.
 	LoadBalancers bool
 }
@@ -68,8 +71,8 @@ type Objects interface {
 
 // Allocations are the decisions that must not change from one translation to the next.
 type Allocations struct {
-	// Owners has the namespace of each host name.
-	Owners map[string]string
+	// Owners has the owner of each host name.
+	Owners map[string]grant.Owner
 	// TargetPorts has the ports of the nodes to which load balancers forward.
 	TargetPorts map[GatewayPort]uint16
 }
@@ -99,7 +102,7 @@ type Output struct {
 	Routes   []*Route
 
 	Warnings []Warning
-	// Expiry is when the next certificate of a user expires, or zero.
+	// Expiry is when the next certificate of a user expires or a host name becomes free, or zero.
 	Expiry time.Time
 }
 
@@ -125,9 +128,9 @@ type translator struct {
 	gateways map[types.NamespacedName]*Gateway
 	grants   map[string][]gatewayv1.ReferenceGrantSpec
 	// usage is by namespace.
-	usage map[string]*usage
-	// guests has the namespaces that may use a host name of another one.
-	guests map[ownedHost][]string
+	usage        map[string]*usage
+	hosts        *grant.Hosts
+	refusedHosts map[hostUse]hostRefusal
 	// paths and streams have the source that has got each of them.
 	paths   map[hostPath]ingressconfig.Source
 	streams map[ingressconfig.Binding]ingressconfig.Source
@@ -142,11 +145,11 @@ type translator struct {
 // Translate returns the configuration for the objects.
 func Translate(in Input) *Output {
 	t := &translator{
-		Input: in, usage: map[string]*usage{}, guests: map[ownedHost][]string{},
+		Input: in, usage: map[string]*usage{}, refusedHosts: map[hostUse]hostRefusal{},
 		paths: map[hostPath]ingressconfig.Source{}, streams: map[ingressconfig.Binding]ingressconfig.Source{},
 		policies: map[policyKey][]attachedPolicy{}, checked: map[section]error{}, closedHosts: map[usedBinding]error{},
 		out: &Output{
-			Allocations: Allocations{Owners: map[string]string{}, TargetPorts: map[GatewayPort]uint16{}},
+			Allocations: Allocations{TargetPorts: map[GatewayPort]uint16{}},
 			Ports:       map[uint16]ingressconfig.Port{}, Configs: map[string]*ingressconfig.Config{},
 			Copies: map[string]*corev1.Secret{}, Automatic: map[string]CertificateRequest{},
 		},
@@ -166,7 +169,15 @@ func Translate(in Input) *Output {
 		t.addGateway(g)
 	}
 	t.closeHosts()
+	t.warnOfLostHosts()
 	return t.out
+}
+
+// expireAt asks for another translation at a time, unless that is zero.
+func (t *translator) expireAt(when time.Time) {
+	if !when.IsZero() && (t.out.Expiry.IsZero() || when.Before(t.out.Expiry)) {
+		t.out.Expiry = when
+	}
 }
 
 // oldestFirst returns a sorted copy. In conflicts, the oldest object wins.

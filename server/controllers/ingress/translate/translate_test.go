@@ -41,7 +41,7 @@ type cluster struct {
 
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{T: t, secrets: map[string]*corev1.Secret{}, Input: Input{Now: now, ReservedPorts: []int32{6443}}}
-	c.Objects = c
+	c.Objects, c.Balanced = c, func(port int32) bool { return port == 5432 }
 	c.add(`{kind: IngressClass, metadata: {name: skiff, annotations: {ingressclass.kubernetes.io/is-default-class: "true"}}, spec: {controller: skiff.io/ingress}}`)
 	c.add(`{kind: GatewayClass, metadata: {name: skiff}, spec: {controllerName: skiff.io/gateway}}`)
 	return c
@@ -59,7 +59,7 @@ func (c *cluster) Service(namespace, name string) *corev1.Service {
 }
 
 func (c *cluster) Secret(namespace, name string) *corev1.Secret          { return c.secrets[namespace+"/"+name] }
-func (*cluster) NamespaceLabels(string) map[string]string                { return nil }
+func (*cluster) NamespaceLabels(string) map[string]string                { return map[string]string{} }
 func (*cluster) Certificate(s *corev1.Secret) (*x509.Certificate, error) { return ParseCertificate(s) }
 
 func decode[T any, P interface {
@@ -203,12 +203,30 @@ func TestOwnerStays(t *testing.T) {
 	c.add(site("shop", "shop.test"))
 	c.Previous = Translate(c.Input).Allocations
 	c.Ingresses[0].Spec.Rules[0].Host = "shop.test"
-	if owner := Translate(c.Input).Owners["shop.test"]; owner != "shop" {
+	if owner := Translate(c.Input).Owners["shop.test"].Namespace; owner != "shop" {
 		t.Errorf("the owner is %q", owner)
 	}
 	c.Ingresses = c.Ingresses[:1]
-	if owner := Translate(c.Input).Owners["shop.test"]; owner != "thief" {
+	out := Translate(c.Input)
+	if owner := out.Owners["shop.test"].Namespace; owner != "shop" || !out.Expiry.Equal(now.Add(time.Hour)) {
+		t.Errorf("while the Ingress is replaced, it is %q until %v", owner, out.Expiry)
+	}
+	c.Previous, c.Now = out.Allocations, out.Expiry
+	if owner := Translate(c.Input).Owners["shop.test"].Namespace; owner != "thief" {
 		t.Errorf("after the owner has left, it is %q", owner)
+	}
+}
+
+// TestForgedTargetPorts checks that a Gateway with its own address gets neither a shared port nor another one's.
+func TestForgedTargetPorts(t *testing.T) {
+	c := newCluster(t)
+	c.LoadBalancers = true
+	for _, name := range []string{"a", "b", "c"} {
+		c.add("{kind: Gateway, metadata: {name: " + name + "}, spec: {gatewayClassName: skiff, listeners: [{name: l, protocol: HTTP, port: 80}]}}")
+	}
+	c.Previous.TargetPorts = map[GatewayPort]uint16{{"shop", "a", 80}: 10400, {"shop", "b", 80}: 10400, {"shop", "c", 80}: 80}
+	if got, want := Translate(c.Input).TargetPorts, (map[GatewayPort]uint16{{"shop", "a", 80}: 10400, {"shop", "b", 80}: 10401, {"shop", "c", 80}: 10402}); !maps.Equal(got, want) {
+		t.Errorf("the ports are %v", got)
 	}
 }
 
