@@ -58,6 +58,12 @@ func ReadPolicy(u *unstructured.Unstructured) *Policy {
 			p.addTarget(from)
 		}
 	}
+	// Istio's policies can also select the pods that it would have made for a Gateway.
+	for _, label := range []string{gatewayv1.GatewayNameLabelKey, "istio.io/gateway-name"} {
+		if name, _, _ := unstructured.NestedString(spec, "selector", "matchLabels", label); name != "" {
+			p.addTarget(map[string]any{"kind": "Gateway", "name": name})
+		}
+	}
 	if len(p.Targets) > 0 {
 		p.judge(u.GroupVersionKind().GroupKind(), spec)
 	}
