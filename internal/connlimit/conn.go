@@ -55,6 +55,7 @@ type Conn struct {
 	from netip.Addr
 	// handshake is the number of bytes that were read during a TLS handshake plus one, 0 outside of one.
 	handshake atomic.Int64
+	grown     atomic.Bool
 
 	mu sync.Mutex
 	// limiter is nil if the connection is closed, or has no limit.
@@ -120,6 +121,8 @@ const (
 	usualHandshake = 6 << 10
 	// handshakeGrowth is how much larger than their encoding a client's certificates are in memory.
 	handshakeGrowth = 12
+	// After a read of more than largeRead bytes, the buffers of TLS and HTTP/2 have grownBuffers for good.
+	largeRead, grownBuffers = 8 << 10, 64 << 10
 )
 
 // Handshake runs a TLS handshake on top of the connection, and charges what the client sends for it.
@@ -132,6 +135,9 @@ func (c *Conn) Handshake(run func() error) error {
 // Read implements net.Conn.
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	if n > largeRead && !c.grown.Swap(true) {
+		c.Charge(grownBuffers)
+	}
 	if c.handshake.Load() > 0 {
 		excess := int(c.handshake.Add(int64(n))) - usualHandshake
 		c.Charge(handshakeGrowth * max(0, min(n, excess)))

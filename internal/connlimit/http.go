@@ -100,8 +100,9 @@ type handler struct{ next http.Handler }
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := r.Context().Value(connKey{}).(*httpConn)
 	r.TLS = c.tls
-	// With HPACK, a large head can arrive in a few bytes.
 	if r.ProtoMajor == 2 {
+		defer r.Body.Close() // otherwise a pool of net/http keeps what has not been read, even after the connection has ended
+		// With HPACK, a large head can arrive in a few bytes.
 		if size := 2 * HeadSize(r.RequestURI, r.Header); size > usualHead { // with the decoded fields, or a proxy's copy
 			c.account.Charge(size)
 			defer c.account.Charge(-size)
