@@ -15,11 +15,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/scheduler"
+	"skiff/server/reconcile/controllertest"
 )
 
 // cluster runs a scheduler in virtual time against a fake API. As in the real API, the binding
@@ -36,7 +39,9 @@ func start(t *testing.T, objects ...runtime.Object) *cluster {
 	c := &cluster{t: t, client: fake.NewClientset(objects...), events: make(chan string, 100)}
 	c.client.PrependReactor("create", "pods", c.bind)
 	factory := informers.New(c.client, informers.Options{})
-	s, err := scheduler.New(scheduler.Config{Client: c.client, Informers: factory, Recorder: c})
+	own := &fake.Clientset{}
+	own.AddReactor("*", "*", c.authorize)
+	s, err := scheduler.New(scheduler.Config{Client: own, Informers: factory, Recorder: c})
 	if err != nil {
 		t.Fatalf("New: %v", err)
 	}
@@ -53,6 +58,18 @@ func start(t *testing.T, objects ...runtime.Object) *cluster {
 	factory.Start(ctx)
 	t.Cleanup(func() { cancel(); wg.Wait(); factory.Shutdown() })
 	return c
+}
+
+// authorize passes on a request of the scheduler, and fails the test if its default roles do not allow it.
+func (c *cluster) authorize(a clienttesting.Action) (bool, runtime.Object, error) {
+	if err := controllertest.Authorize(authorizer.AttributesRecord{
+		User: identity.Scheduler, ResourceRequest: true, Verb: a.GetVerb(), Namespace: a.GetNamespace(),
+		APIGroup: a.GetResource().Group, Resource: a.GetResource().Resource, Subresource: a.GetSubresource(),
+	}); err != nil {
+		c.t.Error(err)
+	}
+	o, err := c.client.Invokes(a, nil)
+	return true, o, err
 }
 
 func (c *cluster) bind(action clienttesting.Action) (bool, runtime.Object, error) {

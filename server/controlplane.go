@@ -24,6 +24,7 @@ import (
 	"skiff/agent/node"
 	"skiff/internal/apiclient"
 	"skiff/internal/clusterinfo"
+	"skiff/internal/identity"
 	"skiff/internal/imageshare"
 	"skiff/internal/informers"
 	"skiff/internal/networkpolicy"
@@ -139,7 +140,7 @@ type controlPlane struct {
 	nodeReady chan struct{}
 }
 
-// as returns a user for requests from the server's own process.
+// as returns a user for requests from the server's own process that are audited and queued like those of a client.
 func as(name string, groups ...string) user.Info {
 	return &user.DefaultInfo{Name: name, Groups: append(groups, user.AllAuthenticated)}
 }
@@ -151,13 +152,13 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 	cp := &controlPlane{
 		cfg: cfg, addrs: addrs, state: s, tunnels: tunnel.New(slog.Default()),
 		nodeReady:     make(chan struct{}),
-		bootstrapUser: as("system:apiserver", user.SystemPrivilegedGroup),
+		bootstrapUser: new(*identity.APIServer), // a copy, because admission knows it by its address
 		infoChanged:   addrs.Subscribe(), endpointsChanged: addrs.Subscribe(),
 	}
 	cfg.makeChartsDir()
 	handler := cp.handler()
 	var err error
-	own := apiclient.AsProgram("kube-apiserver", apiclient.InProcess(handler, as("system:apiserver", user.SystemPrivilegedGroup)))
+	own := apiclient.AsProgram("kube-apiserver", apiclient.InProcess(handler, identity.APIServer))
 	if cp.admin, err = kubernetes.NewForConfig(own); err != nil {
 		return nil, fmt.Errorf("create the in-process client: %w", err)
 	}
@@ -167,13 +168,15 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 	if cp.apiServices, err = apiservices.New(own); err != nil {
 		return nil, err
 	}
-	if cp.policyParams, err = policy.NewParams(apiclient.InProcess(handler, as("system:apiserver", user.SystemPrivilegedGroup))); err != nil {
+	if cp.policyParams, err = policy.NewParams(apiclient.InProcess(handler, identity.APIServer)); err != nil {
 		return nil, err
 	}
 	cp.informers = &sharedInformers{
 		Factory: informers.New(cp.admin, informers.Options{Informers: []informers.Informer{cp.apiServices.Informer}}), synced: make(chan struct{}),
 	}
-	cp.events = events.NewBroadcaster(cp.admin, clock.RealClock{}, slog.Default())
+	if err := cp.makeEvents(identity.Handler(handler)); err != nil {
+		return nil, err
+	}
 	if err := cp.makeKeyring(); err != nil {
 		return nil, err
 	}
@@ -196,6 +199,23 @@ func newControlPlane(cfg Config, addrs *addresses, s *state) (*controlPlane, err
 		return nil, err
 	}
 	return cp, cp.registerMetrics()
+}
+
+// makeEvents creates what writes the events of all components, each as its user. It waits until the authorizer has its
+// caches, because controllers record events as soon as their own informers have objects.
+func (cp *controlPlane) makeEvents(handler http.Handler) error {
+	whenSynced := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case <-cp.informers.synced:
+			handler.ServeHTTP(w, r)
+		case <-r.Context().Done():
+		}
+	})
+	client, err := kubernetes.NewForConfig(apiclient.AsProgram("kube-apiserver", apiclient.InProcess(whenSynced, identity.APIServer)))
+	if err == nil {
+		cp.events = events.NewBroadcaster(client, clock.RealClock{}, slog.Default())
+	}
+	return err
 }
 
 func (cp *controlPlane) makeAPI() error {
@@ -367,7 +387,7 @@ func (cp *controlPlane) makeNode(handler http.Handler) error {
 	}
 	cp.node, err = node.New(conf, kubelet.Deps{
 		Client:      clientset,
-		Recorder:    cp.events.NewRecorder("kubelet"),
+		Recorder:    cp.events.NewRecorderAs(identity.New("system:node:"+cfg.NodeName, user.NodesGroup), "kubelet"),
 		Certificate: cp.kubelet.GetCertificate,
 		ClientCAs:   cp.state.pki.Client.Pool,
 		ImageRelay:  own.Transport,

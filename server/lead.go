@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
@@ -17,6 +16,7 @@ import (
 
 	"skiff/internal/apiclient"
 	"skiff/internal/clusterinfo"
+	"skiff/internal/identity"
 	"skiff/internal/volumeapi"
 	"skiff/scheduler"
 	"skiff/server/authz/bootstrap"
@@ -80,8 +80,9 @@ func (l leader) runTerm(term, server context.Context, begun func()) error {
 	// The first goroutine that returns cancels the others.
 	term, cancel := context.WithCancel(term)
 	defer cancel()
-	startInformers := func(context.Context) { l.informers.start(server) }
 	group, ctx := errgroup.WithContext(term)
+	awaitRoles := l.followRoles(ctx, group)
+	startInformers := func(context.Context) { l.informers.start(server); awaitRoles() }
 	group.Go(func() error { return l.awaitCAChange(ctx) })
 	group.Go(func() error { l.api.Registry().Reap(ctx, slog.Default()); return nil })
 	group.Go(func() error { l.state.keys.Converge(ctx); return nil })
@@ -93,7 +94,7 @@ func (l leader) runTerm(term, server context.Context, begun func()) error {
 		}
 		l.schedulerMetrics.set(s.Collector())
 		defer l.schedulerMetrics.set(nil)
-		group.Go(func() error { return s.Run(ctx) })
+		group.Go(func() error { awaitRoles(); return s.Run(ctx) })
 	}
 	if l.cfg.Disabled("controllers") {
 		startInformers(ctx)
@@ -125,7 +126,7 @@ func (l leader) writeDefaults(ctx context.Context) error {
 
 func (l leader) newControllers(startInformers func(context.Context), usage *crd.Usage) ([]reconcile.Controller, error) {
 	cfg, handler := l.cfg, l.handler()
-	manager := apiclient.AsProgram("kube-controller-manager", apiclient.InProcess(handler, as("system:kube-controller-manager", user.SystemPrivilegedGroup)))
+	manager := apiclient.AsProgram("kube-controller-manager", apiclient.InProcess(identity.Handler(handler), identity.ControllerManager))
 	clientset, err := kubernetes.NewForConfig(manager)
 	if err != nil {
 		return nil, err
@@ -180,12 +181,12 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 }
 
 func (l leader) newScheduler() (*scheduler.Scheduler, error) {
-	clientset, err := kubernetes.NewForConfig(apiclient.AsProgram("kube-scheduler", apiclient.InProcess(l.handler(), as(user.KubeScheduler, user.SystemPrivilegedGroup))))
+	clientset, err := kubernetes.NewForConfig(apiclient.AsProgram("kube-scheduler", apiclient.InProcess(l.handler(), identity.Scheduler)))
 	if err != nil {
 		return nil, err
 	}
 	return scheduler.New(scheduler.Config{
-		Client: clientset, Informers: l.informers, Recorder: schedulerEvents{l.events.NewRecorder("default-scheduler")},
+		Client: clientset, Informers: l.informers, Recorder: schedulerEvents{l.events.NewRecorderAs(identity.Scheduler, "default-scheduler")},
 		ReservedPorts: l.cfg.reservedPorts(),
 	})
 }

@@ -29,7 +29,7 @@ func (c *call) auditRequest() audit.Request {
 	a.User = c.sender
 	return audit.Request{
 		Attributes: a, HTTP: c.r, ID: c.w.Header().Get("Audit-Id"), Received: c.start, Long: c.long,
-		Own: c.own, DryRun: c.certainlyDryRun(), Proxied: c.proxied,
+		DryRun: c.certainlyDryRun(), Proxied: c.proxied,
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/endpoints/request"
 
+	"skiff/internal/identity"
 	"skiff/server/audit"
 )
 
@@ -101,6 +102,11 @@ func (c *call) authorize() error {
 	reason, err := c.decide(a)
 	c.decision, c.reason = audit.Decision(err), reason
 	c.record.Decision(c.decision, c.reason)
+	if apierrors.IsForbidden(err) && identity.IsOwn(c.user) {
+		c.s.ownRefusals.Do(func() {
+			c.s.cfg.Logger.Error(identity.RefusedMessage+": undo the change to its role or binding, or restart the leader to restore the default ones", "err", err)
+		})
+	}
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	flowcontrolv1 "k8s.io/api/flowcontrol/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"skiff/internal/identity"
 	"skiff/server/flowcontrol"
 )
 
@@ -19,7 +20,11 @@ func isRead(verb string) bool { return verb == "get" || verb == "list" || verb =
 // classify finds the request's flow schema and priority level. Long-running requests other than
 // watches are never queued: only their memory is limited.
 func (c *call) classify() {
-	c.flow = c.s.flow.Classify(c.user, c.info)
+	u := c.user
+	if identity.IsOwn(u) {
+		u = identity.APIServer // exempt: their workers limit them, and no client must hold them up
+	}
+	c.flow = c.s.flow.Classify(u, c.info)
 	c.bindMemory()
 	if c.remote && (!c.long || c.info.Verb == "watch") {
 		schema, level := c.flow.UIDs()

@@ -4,7 +4,9 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"golang.org/x/time/rate"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"skiff/internal/connlimit"
@@ -25,6 +27,9 @@ type Server struct {
 	// transient is the memory budget of active requests and responses, lasting that of watches and
 	// streams.
 	transient, lasting budget
+
+	// ownRefusals limits the log lines about refused requests of the server's own parts, which retry.
+	ownRefusals rate.Sometimes
 
 	reads, writes atomic.Int64
 	draining      atomic.Bool
@@ -47,6 +52,7 @@ func New(cfg Config) (*Server, error) {
 		cfg: cfg, registry: reg, ended: make(chan struct{}), changed: make(chan struct{}, 1),
 		flow: flowcontrol.New(cfg.MaxReads+cfg.MaxWrites, cfg.RequestTimeout/4), transient: budget{total: cfg.MaxMemory}, lasting: budget{total: cfg.MaxMemory},
 	}
+	s.ownRefusals.Interval = time.Minute
 	s.end = sync.OnceFunc(func() { close(s.ended) })
 	s.metrics = newMetrics(s)
 	table := newRoutes()

@@ -3,16 +3,15 @@ package audit
 import (
 	_ "embed"
 	"fmt"
-	"slices"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	"k8s.io/apiserver/pkg/apis/audit"
 	upstream "k8s.io/apiserver/pkg/audit"
 	upstreampolicy "k8s.io/apiserver/pkg/audit/policy"
-	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
 	"skiff/internal/configfile"
+	"skiff/internal/identity"
 )
 
 //go:embed policy.yaml
@@ -47,15 +46,11 @@ func loadPolicy(file string) (*policy, error) {
 	return &policy{upstreampolicy.NewPolicyRuleEvaluator(rules), file == "", string(text)}, nil
 }
 
-// ownParts are the server's own components, whose frequent requests only carry out what objects
-// specify. The requests that wrote these objects are logged.
-var ownParts = []string{user.APIServerUser, user.KubeControllerManager, user.KubeScheduler}
-
 // evaluate returns what to log about a request, before it is handled.
 func (p *policy) evaluate(r *Request) upstream.RequestAuditConfig {
 	switch {
 	case !p.builtIn:
-	case r.Own && slices.Contains(ownParts, r.GetUser().GetName()):
+	case identity.IsOwn(r.GetUser()): // they only carry out what objects specify, and the writes of these are logged
 		return upstream.RequestAuditConfig{Level: audit.LevelNone}
 	case r.HTTP.Header[authenticationv1.ImpersonateUserHeader] != nil:
 		return metadata()

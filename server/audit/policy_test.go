@@ -10,6 +10,8 @@ import (
 	"k8s.io/apiserver/pkg/apis/audit"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
+
+	"skiff/internal/identity"
 )
 
 // TestDocumentation checks that docs/audit.md contains the current built-in policy, and that all
@@ -51,10 +53,11 @@ func TestBuiltInPolicy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	who := map[string]*user.DefaultInfo{
-		"alice":      {Name: "alice", Groups: []string{user.AllAuthenticated}},
-		"node":       {Name: "system:node:a", Groups: []string{user.NodesGroup, user.AllAuthenticated}},
-		"controller": {Name: user.KubeControllerManager, Groups: []string{user.SystemPrivilegedGroup}},
+	who := map[string]user.Info{
+		"alice":          &user.DefaultInfo{Name: "alice", Groups: []string{user.AllAuthenticated}},
+		"node":           &user.DefaultInfo{Name: "system:node:a", Groups: []string{user.NodesGroup, user.AllAuthenticated}},
+		"own-controller": identity.Account("job-controller"),
+		"controller":     &identity.Account("job-controller").DefaultInfo, // with a token
 	}
 	for line := range strings.Lines(`
 alice create pods                                     yes
@@ -87,20 +90,19 @@ node patch nodes                                      yes
 node create certificatesigningrequests.certificates.k8s.io yes
 controller create pods                                yes
 own-controller create pods                            no
-own-node create nodes                                 yes
+node create nodes                                     yes
 `) {
 		f := strings.Fields(line)
 		if len(f) == 0 {
 			continue
 		}
-		name, own := strings.CutPrefix(f[0], "own-")
-		a := authorizer.AttributesRecord{User: who[name], Verb: f[1], Path: f[2], ResourceRequest: f[2][0] != '/'}
+		a := authorizer.AttributesRecord{User: who[f[0]], Verb: f[1], Path: f[2], ResourceRequest: f[2][0] != '/'}
 		if a.ResourceRequest {
 			whole, group, _ := strings.Cut(f[2], ".")
 			a.Resource, a.Subresource, _ = strings.Cut(whole, "/")
 			a.APIGroup = group
 		}
-		r := &Request{Attributes: a, HTTP: &http.Request{Header: http.Header{}}, Own: own}
+		r := &Request{Attributes: a, HTTP: &http.Request{Header: http.Header{}}}
 		if got := p.evaluate(r).Level == audit.LevelMetadata; got != (f[3] == "yes") {
 			t.Errorf("%s: logged %t", strings.TrimSpace(line), got)
 		}

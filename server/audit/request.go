@@ -23,8 +23,8 @@ type Request struct {
 	Received time.Time
 	// Long is set for long-running requests, for which the start of the response is logged as well.
 	Long bool
-	// Own is set for requests of the server's own process, and DryRun for dry runs.
-	Own, DryRun bool
+	// DryRun is set for dry runs.
+	DryRun bool
 	// Proxied is set if the request came through a front proxy.
 	Proxied bool
 }

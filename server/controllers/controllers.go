@@ -7,7 +7,6 @@ package controllers
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net/netip"
 
@@ -17,12 +16,11 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/internal/volumeapi"
-	"skiff/proxy/service"
 	"skiff/server/controllers/apiserviceavailability"
 	"skiff/server/controllers/apiserviceregistration"
 	"skiff/server/controllers/clusterauthenticationtrust"
@@ -47,17 +45,12 @@ import (
 	"skiff/server/controllers/job"
 	"skiff/server/controllers/kubedns"
 	"skiff/server/controllers/kubernetesservice"
-	"skiff/server/controllers/leaderelection"
 	"skiff/server/controllers/loadbalancer"
-	"skiff/server/controllers/localvolume"
 	"skiff/server/controllers/namespace"
 	"skiff/server/controllers/nodeipam"
 	"skiff/server/controllers/nodelifecycle"
 	"skiff/server/controllers/noderole"
-	"skiff/server/controllers/persistentvolumeattachdetach"
-	"skiff/server/controllers/persistentvolumebinder"
 	"skiff/server/controllers/persistentvolumeexpander"
-	"skiff/server/controllers/podautoscaler"
 	"skiff/server/controllers/podgc"
 	"skiff/server/controllers/pvcprotection"
 	"skiff/server/controllers/pvprotection"
@@ -66,9 +59,6 @@ import (
 	"skiff/server/controllers/rootcacertpublisher"
 	"skiff/server/controllers/runtimeclass"
 	"skiff/server/controllers/serviceaccount"
-	"skiff/server/controllers/serviceaccounttoken"
-	"skiff/server/controllers/serviceaddresswarning"
-	"skiff/server/controllers/servicecidr"
 	"skiff/server/controllers/statefulset"
 	"skiff/server/controllers/storageversionmigrator"
 	"skiff/server/controllers/tainteviction"
@@ -84,6 +74,7 @@ import (
 
 // Deps contains the dependencies and settings of the controllers.
 type Deps struct {
+	// Client, Metadata and Dynamic make each request as the user in its context; see identity.Handler.
 	Client   kubernetes.Interface
 	Metadata metadata.Interface
 	Dynamic  dynamic.Interface
@@ -166,127 +157,110 @@ type Aggregation struct {
 	Trust       clusterauthenticationtrust.Config
 }
 
+// table has all controllers in start order, each with the user that it acts as. That is upstream's for the same work,
+// because policies and webhooks know these names. The roles are in server/authz/bootstrap.
+var table = []struct {
+	user  *identity.User
+	build func(*builder)
+}{
+	// Prerequisites of namespaces, nodes and pods.
+	{identity.APIServer, func(b *builder) { b.add(kubernetesservice.New(b.Client, b.Informers, b.APIServer)) }},
+	{identity.Account("skiff-cluster-info-publisher"), func(b *builder) { b.add(clusterinfopublisher.New(b.Client, b.ClusterInfo)) }},
+	{identity.Account("skiff-dns-controller"), func(b *builder) { b.add(kubedns.New(b.Client, b.Informers, b.ClusterDNS)) }},
+	{identity.Account("service-cidrs-controller"), (*builder).serviceCIDRs},
+	{identity.Account("service-account-controller"), func(b *builder) { b.add(serviceaccount.New(b.Client, b.Informers)) }},
+	{identity.ControllerManager, (*builder).tokens},
+	{identity.Account("root-ca-cert-publisher"), func(b *builder) { b.add(rootcacertpublisher.New(b.Client, b.Informers, b.RootCA)) }},
+	{identity.Account("resourcequota-controller"), func(b *builder) { b.add(resourcequota.New(b.Client, b.Metadata, b.Informers, b.Clock)) }},
+	{identity.Account("validatingadmissionpolicy-status-controller"), func(b *builder) { b.add(validatingadmissionpolicystatus.New(b.Client, b.Informers, b.Clock)) }},
+	{identity.Account("kube-apiserver-serving-clustertrustbundle-publisher"), func(b *builder) { b.add(clustertrustbundlepublisher.New(b.Client, b.RootCA)) }},
+	{identity.Account("clusterrole-aggregation-controller"), func(b *builder) { b.add(clusterroleaggregation.New(b.Client, b.Informers)) }},
+	{identity.Account("certificate-controller"), func(b *builder) { b.add(csrsigning.New(b.Client, b.Informers, b.Clock, b.Certificates)) }},
+	{identity.Account("skiff-node-approver"), func(b *builder) { b.add(csrapproving.New(b.Client, b.Informers, b.Clock, b.NodeApproval)) }},
+	{identity.Account("skiff-node-approver"), func(b *builder) { b.add(csrapproving.NewKeyController(b.Client, b.Informers, b.NodeKeys, b.Clock)) }},
+	{identity.Account("token-cleaner"), func(b *builder) { b.add(tokencleaner.New(b.Client, b.Clock)) }},
+	{identity.Account("node-controller"), func(b *builder) { b.try(nodeipam.New(b.Client, b.Informers, b.events("cidrAllocator"), b.NodeIPAM)) }},
+
+	// Workloads.
+	{identity.Account("deployment-controller"), func(b *builder) {
+		b.try(deployment.New(b.Client, b.Informers, b.events("deployment-controller"), b.Clock))
+	}},
+	{identity.Account("replicaset-controller"), func(b *builder) {
+		b.try(replicaset.New(b.Client, b.Informers, b.events("replicaset-controller"), b.Clock))
+	}},
+	{identity.Account("replication-controller"), func(b *builder) {
+		b.try(replicaset.NewReplicationController(b.Client, b.Informers, b.events("replication-controller"), b.Clock))
+	}},
+	{identity.Account("statefulset-controller"), func(b *builder) {
+		b.try(statefulset.New(b.Client, b.Informers, b.events("statefulset-controller"), b.Clock))
+	}},
+	{identity.Account("daemon-set-controller"), func(b *builder) {
+		b.try(daemonset.New(b.Client, b.Informers, b.events("daemonset-controller"), b.Clock))
+	}},
+	{identity.Account("job-controller"), func(b *builder) { b.try(job.New(b.Client, b.Informers, b.events("job-controller"), b.Clock)) }},
+	{identity.Account("cronjob-controller"), func(b *builder) { b.add(cronjob.New(b.Client, b.Informers, b.events("cronjob-controller"), b.Clock)) }},
+	{identity.Account("ttl-after-finished-controller"), func(b *builder) { b.add(ttlafterfinished.New(b.Client, b.Informers, b.Clock)) }},
+	{identity.Account("horizontal-pod-autoscaler"), (*builder).autoscaler},
+	{identity.Account("disruption-controller"), func(b *builder) { b.add(disruption.New(b.Client, b.Informers, b.events("controllermanager"), b.Clock)) }},
+
+	// Nodes.
+	{identity.Account("node-controller"), func(b *builder) {
+		b.try(nodelifecycle.New(b.Client, b.Informers, b.events("node-controller"), b.Clock, b.NodeLifecycle))
+	}},
+	{identity.Account("node-controller"), func(b *builder) {
+		b.try(tainteviction.New(b.Client, b.Informers, b.events("taint-eviction-controller"), b.Clock))
+	}},
+	{identity.Account("skiff-node-labeler"), func(b *builder) {
+		b.add(noderole.New(b.Client, b.Informers, b.IsServer), runtimeclass.New(b.Client, b.Informers))
+	}},
+	{identity.Account("pod-garbage-collector"), func(b *builder) { b.try(podgc.New(b.Client, b.Informers, b.Clock, b.TerminatedPodGCThreshold)) }},
+
+	// Volumes and devices.
+	{identity.Account("persistent-volume-binder"), (*builder).volumeBinder},
+	{identity.Account("pvc-protection-controller"), func(b *builder) { b.try(pvcprotection.New(b.Client, b.Informers, b.Clock)) }},
+	{identity.Account("pv-protection-controller"), func(b *builder) { b.add(pvprotection.New(b.Client, b.Informers)) }},
+	{identity.Account("volumeattributesclass-protection-controller"), func(b *builder) { b.add(vacprotection.New(b.Client, b.Informers)) }},
+	{identity.Account("ephemeral-volume-controller"), func(b *builder) { b.add(ephemeralvolume.New(b.Client, b.Informers, b.events("ephemeral_volume"))) }},
+	{identity.Account("expand-controller"), func(b *builder) { b.add(persistentvolumeexpander.New(b.Informers, b.events("volume_expand"))) }},
+	{identity.Account("attachdetach-controller"), (*builder).attachDetach},
+	{identity.Account("skiff-local-volume-controller"), (*builder).localVolumes},
+	{identity.Account("resource-claim-controller"), (*builder).resourceClaims},
+	{identity.Account("device-taint-eviction-controller"), (*builder).deviceTaints},
+
+	// Services.
+	{identity.Account("endpointslice-controller"), func(b *builder) {
+		b.add(endpointslice.New(b.Client, b.Informers, b.events("endpoint-slice-controller"), b.Logger, b.IsServer))
+	}},
+	{identity.Account("endpointslicemirroring-controller"), func(b *builder) { b.add(endpointslicemirroring.New(b.Client, b.Informers)) }},
+	{identity.Account("endpoint-controller"), func(b *builder) {
+		b.add(endpoints.New(b.Client, b.Informers, b.events("endpoint-controller"), b.IsServer))
+	}},
+	{identity.Account("service-controller"), (*builder).serviceAddresses},
+	{identity.Account("skiff-ingress-controller"), (*builder).ingress},
+
+	// The API and the cluster itself.
+	{identity.APIServer, func(b *builder) { b.add(flowschema.New(b.Client, b.Informers, b.Clock)...) }},
+	{identity.APIServer, (*builder).aggregation},
+	{identity.Account("leader-election-controller"), (*builder).leaderElection},
+	{identity.Account("storage-version-migrator-controller"), func(b *builder) { b.add(storageversionmigrator.New(b.Client, b.Metadata)) }},
+	{identity.Account("skiff-definitions-installer"), func(b *builder) { b.add(definitions.New(b.Dynamic, b.Metadata, b.StandardDefinitions, b.OptionalAPIs)) }},
+	{identity.Account("skiff-helm-controller"), (*builder).charts},
+	{identity.Account("skiff-upgrade-controller"), (*builder).upgrades},
+
+	// Deletion.
+	{identity.Account("namespace-controller"), func(b *builder) { b.add(namespace.New(b.Client, b.Metadata, b.Informers, b.Clock)) }},
+	{identity.Account("generic-garbage-collector"), (*builder).garbageCollector},
+
+	// This one comes last, because it creates the accounts of those above.
+	{identity.ControllerManager, (*builder).controllerAccounts},
+}
+
 // All returns the controllers in start order.
 func All(d Deps) ([]reconcile.Controller, error) {
-	var errs []error
-	must := func(c reconcile.Controller, err error) reconcile.Controller {
-		errs = append(errs, err)
-		return c
+	b := &builder{Deps: d}
+	for _, row := range table {
+		b.user = row.user
+		row.build(b)
 	}
-	// ev returns a recorder that reports an upstream controller as the event source.
-	ev := func(component string) record.EventRecorder { return d.Events.NewRecorder(component) }
-	devices, web := newDeviceControllers(d), d.ingressControllers()
-	upgrades := upgrade.New(d.Upgrade, d.Dynamic, d.Definitions, d.Informers, d.Clock)
-	charts := helm.New(helm.Config{
-		Helm: d.Helm, HasOwnDefinition: d.HasOwnHelmDefinition,
-		Client: d.Client, Dynamic: d.Dynamic, Metadata: d.Metadata, Definitions: d.Definitions, Events: ev("helm-controller"),
-	})
-	list := []reconcile.Controller{
-		// Prerequisites of namespaces, nodes and pods.
-		kubernetesservice.New(d.Client, d.Informers, d.APIServer),
-		clusterinfopublisher.New(d.Client, d.ClusterInfo),
-		kubedns.New(d.Client, d.Informers, d.ClusterDNS),
-		servicecidr.New(d.Client, d.Informers, ev("service-cidrs-controller"), d.Clock, d.ServiceCIDRs, d.NodeIPAM.ClusterCIDRs, d.LoadBalancer.Pools.Overlaps),
-		serviceaccount.New(d.Client, d.Informers),
-		serviceaccounttoken.New(d.Client, d.Informers, serviceaccounttoken.Config{Sign: d.SignToken, IsPermanent: d.IsTokenPermanent, CA: d.RootCA}),
-		rootcacertpublisher.New(d.Client, d.Informers, d.RootCA),
-		resourcequota.New(d.Client, d.Metadata, d.Informers, d.Clock),
-		validatingadmissionpolicystatus.New(d.Client, d.Informers, d.Clock),
-		clustertrustbundlepublisher.New(d.Client, d.RootCA),
-		clusterroleaggregation.New(d.Client, d.Informers),
-		csrsigning.New(d.Client, d.Informers, d.Clock, d.Certificates),
-		csrapproving.New(d.Client, d.Informers, d.Clock, d.NodeApproval),
-		csrapproving.NewKeyController(d.Client, d.Informers, d.NodeKeys, d.Clock),
-		tokencleaner.New(d.Client, d.Clock),
-		must(nodeipam.New(d.Client, d.Informers, ev("cidrAllocator"), d.NodeIPAM)),
-
-		// Workloads.
-		must(deployment.New(d.Client, d.Informers, ev("deployment-controller"), d.Clock)),
-		must(replicaset.New(d.Client, d.Informers, ev("replicaset-controller"), d.Clock)),
-		must(replicaset.NewReplicationController(d.Client, d.Informers, ev("replication-controller"), d.Clock)),
-		must(statefulset.New(d.Client, d.Informers, ev("statefulset-controller"), d.Clock)),
-		must(daemonset.New(d.Client, d.Informers, ev("daemonset-controller"), d.Clock)),
-		must(job.New(d.Client, d.Informers, ev("job-controller"), d.Clock)),
-		cronjob.New(d.Client, d.Informers, ev("cronjob-controller"), d.Clock),
-		ttlafterfinished.New(d.Client, d.Informers, d.Clock),
-
-		podautoscaler.New(d.Client, d.Informers, ev("horizontal-pod-autoscaler"), d.Clock, podautoscaler.NewConfig(d.Client)),
-		disruption.New(d.Client, d.Informers, ev("controllermanager"), d.Clock),
-
-		// Nodes.
-		must(nodelifecycle.New(d.Client, d.Informers, ev("node-controller"), d.Clock, d.NodeLifecycle)),
-		noderole.New(d.Client, d.Informers, d.IsServer),
-		runtimeclass.New(d.Client, d.Informers),
-		must(tainteviction.New(d.Client, d.Informers, ev("taint-eviction-controller"), d.Clock)),
-		must(podgc.New(d.Client, d.Informers, d.Clock, d.TerminatedPodGCThreshold)),
-
-		// Volumes.
-		must(persistentvolumebinder.New(d.Client, d.Informers, ev("persistentvolume-controller"), d.Clock, d.builtInProvisioner())),
-		must(pvcprotection.New(d.Client, d.Informers, d.Clock)),
-		pvprotection.New(d.Client, d.Informers),
-		vacprotection.New(d.Client, d.Informers),
-		ephemeralvolume.New(d.Client, d.Informers, ev("ephemeral_volume")),
-		persistentvolumeexpander.New(d.Informers, ev("volume_expand")),
-		must(persistentvolumeattachdetach.New(d.Client, d.Informers, ev("attachdetach-controller"), d.Clock, d.StartInformers)),
-
-		// Dynamic resource allocation.
-		devices.placeholder(d.Informers),
-
-		// Services.
-		endpointslice.New(d.Client, d.Informers, ev("endpoint-slice-controller"), d.Logger, d.IsServer),
-		endpointslicemirroring.New(d.Client, d.Informers),
-		endpoints.New(d.Client, d.Informers, ev("endpoint-controller"), d.IsServer),
-		serviceaddresswarning.New(d.Informers, ev("service-controller"), serviceaddresswarning.Config{
-			ServiceCIDRs: d.ServiceCIDRs, ClusterCIDRs: d.NodeIPAM.ClusterCIDRs, ReservedPorts: d.ReservedPorts,
-		}),
-		loadbalancer.New(d.Client, d.Informers, ev("service-controller"), d.Clock, d.LoadBalancer, service.Ranges{
-			ServiceCIDRs: d.ServiceCIDRs, PodCIDRs: d.NodeIPAM.ClusterCIDRs, Ports: d.ReservedPorts,
-		}),
-
-		definitions.New(d.Dynamic, d.Metadata, d.StandardDefinitions, d.OptionalAPIs),
-		charts.Placeholder(),
-		storageversionmigrator.New(d.Client, d.Metadata),
-		upgrades.Placeholder(),
-
-		// Deletion.
-		namespace.New(d.Client, d.Metadata, d.Informers, d.Clock),
-		garbagecollector.New(garbagecollector.Config{
-			Discovery: d.Client.Discovery(), Metadata: d.Metadata, Shared: sharedInformers(d.Informers), Usage: d.CustomResources,
-			DiscoveryChanged: d.DiscoveryChanged, Aggregated: d.IsAggregated,
-			Seen:   func(r schema.GroupResource) { devices.seen(r); web.Seen(r); upgrades.Seen(r); charts.Seen(r) },
-			Events: ev("garbage-collector-controller"), Clock: d.Clock, Logger: d.Logger,
-		}),
-	}
-	list = append(list, web.List()...)
-	list = append(list, flowschema.New(d.Client, d.Informers, d.Clock)...)
-	if a := d.Aggregation; a != nil {
-		list = append(list,
-			apiserviceregistration.New(a.APIServices, a.Local),
-			apiserviceavailability.New(a.APIServices, d.Informers, d.Clock, a.Check),
-			clusterauthenticationtrust.New(d.Client, a.Trust),
-		)
-	}
-	if d.LeaseCandidates {
-		list = append(list, leaderelection.New(d.Client, d.Informers, d.Clock))
-	}
-	if d.LocalVolumes != nil {
-		list = append(list, localvolume.NewClasses(d.Client, d.Informers))
-		list = append(list, localvolume.New(d.Client, d.Informers, ev(localvolume.Provisioner), d.LocalVolumes)...)
-	}
-	return list, errors.Join(errs...)
-}
-
-func (d *Deps) ingressControllers() *ingress.Controllers {
-	return ingress.New(ingress.Config{
-		Options: d.Ingress, Disabled: d.DisableIngress, LoadBalancers: d.LoadBalancer.HasPools(), ReservedPorts: d.ReservedPorts, IsServer: d.IsServer,
-		Client: d.Client, Dynamic: d.Dynamic, Definitions: d.Definitions, Informers: d.Informers, Events: d.Events.NewRecorder("ingress-controller"), Clock: d.Clock,
-	})
-}
-
-// builtInProvisioner returns the name of the provisioner of local volumes, "" if it is disabled.
-func (d *Deps) builtInProvisioner() string {
-	if d.LocalVolumes == nil {
-		return ""
-	}
-	return localvolume.Provisioner
+	return b.list, b.err
 }

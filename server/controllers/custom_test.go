@@ -17,8 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/metadata"
-	"k8s.io/utils/clock"
 	"sigs.k8s.io/yaml"
 
 	"skiff/internal/apiclient"
@@ -28,7 +26,6 @@ import (
 	"skiff/server/controllers/podautoscaler"
 	"skiff/server/crd/crdtest"
 	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
 	"skiff/server/registry/builtin"
 	"skiff/server/registry/core"
 	"skiff/store"
@@ -85,7 +82,7 @@ func withWidgets(t *testing.T, test func(*custom)) {
 		}), &user.DefaultInfo{Name: "test", Groups: []string{user.SystemPrivilegedGroup}})
 		c.client = kubernetes.NewForConfigOrDie(cfg)
 		f := informers.New(c.client, informers.Options{})
-		d := deps(controllertest.Env{Client: c.client, Metadata: metadata.NewForConfigOrDie(cfg), Informers: f, Clock: clock.RealClock{}}, log)
+		d := deps(enforced(t, cfg, f), log)
 		d.CustomResources = manager.NewUsage(c.store)
 		list, err := controllers.All(d)
 		if err != nil {

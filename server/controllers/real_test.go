@@ -18,10 +18,12 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
+	"k8s.io/client-go/rest"
 	"k8s.io/utils/clock"
 	"sigs.k8s.io/yaml"
 
 	"skiff/internal/apiclient"
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/server/admission"
 	"skiff/server/admission/lifecycle"
@@ -59,7 +61,7 @@ func testAgainstTheAPIServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	d := deps(controllertest.Env{Client: c, Metadata: metadata.NewForConfigOrDie(cfg), Informers: f, Clock: clock.RealClock{}}, log)
+	d := deps(enforced(t, cfg, f), log)
 	d.ClusterDNS = []netip.Addr{netip.MustParseAddr("10.43.0.10")}
 	list, err := controllers.All(d)
 	if err != nil {
@@ -81,6 +83,12 @@ func testAgainstTheAPIServer(t *testing.T) {
 		d.Events.Close()
 	})
 	scenario(t, ctx, c)
+}
+
+// enforced returns the dependencies of controllers that call a real API server under their roles.
+func enforced(t *testing.T, cfg *rest.Config, f informers.Factory) controllertest.Env {
+	cfg = controllertest.Enforce(t, cfg, identity.ControllerManager)
+	return controllertest.Env{Client: kubernetes.NewForConfigOrDie(cfg), Metadata: metadata.NewForConfigOrDie(cfg), Informers: f, Clock: clock.RealClock{}}
 }
 
 // eventually waits in virtual time until ok returns true.

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"k8s.io/client-go/tools/cache"
+
+	"skiff/internal/identity"
 )
 
 // Lazy stands for controllers that few clusters need. Until then they have no informers, indexes or
@@ -24,12 +26,15 @@ func NewLazy(build func() ([]Controller, error)) *Lazy {
 // Need starts the controllers, unless they have started. It does not block.
 func (l *Lazy) Need() { l.need() }
 
-// start runs the controllers from the first call of Need until ctx ends, and calls failed if they end
-// with an error. After ctx has ended, wait returns when they have stopped.
-func (l *Lazy) start(ctx context.Context, cfg Config, failed func()) (wait func() error) {
+// start runs the controllers as u from the first call of Need until ctx ends, and calls failed if they
+// end with an error. After ctx has ended, wait returns when they have stopped.
+func (l *Lazy) start(ctx context.Context, cfg Config, u *identity.User, failed func()) (wait func() error) {
 	done := make(chan error, 1)
 	stop := context.AfterFunc(l.needed, func() {
 		list, err := l.build()
+		for i := range list {
+			list[i].User = u
+		}
 		if err == nil {
 			err = Run(ctx, cfg, list)
 		}

@@ -9,6 +9,8 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/client-go/tools/cache"
+
+	"skiff/internal/identity"
 )
 
 // loop is a running controller.
@@ -24,6 +26,7 @@ func newLoop(ctx context.Context, cfg Config, c Controller, d *dispatcher) *loop
 	l := &loop{
 		Controller: c, dispatcher: d, log: cfg.Logger.With("controller", c.Name),
 	}
+	ctx = identity.With(ctx, c.User)
 	l.queue = newQueue(max(c.Workers, 1), func(key string) { l.process(ctx, key) })
 	for _, s := range c.Sources {
 		d.add(s, l.queue.add)
@@ -51,7 +54,7 @@ func (l *loop) run(ctx context.Context) error {
 	if l.Start == nil {
 		return nil
 	}
-	err := l.Start(ctx, func(key string, after time.Duration) {
+	err := l.Start(identity.With(ctx, l.User), func(key string, after time.Duration) {
 		if after <= 0 {
 			l.queue.add(key)
 			return

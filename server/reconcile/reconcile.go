@@ -28,6 +28,8 @@ import (
 	"time"
 
 	"k8s.io/client-go/tools/cache"
+
+	"skiff/internal/identity"
 )
 
 // Result is the result of a successful reconcile.
@@ -57,6 +59,9 @@ type Enqueue func(key string, after time.Duration)
 type Controller struct {
 	// Name is used in metrics and logs, for example "deployment".
 	Name string
+	// User is in the context of Reconcile and Start, and makes their requests. If it is nil, the
+	// client's own user does, as it does for OwnInformers.
+	User *identity.User
 	Reconciler
 	// Workers is the maximum number of concurrently reconciled keys. 0 means 1.
 	Workers int
@@ -73,7 +78,7 @@ type Controller struct {
 	// canceled. It is for triggers that Sources cannot express.
 	Start func(ctx context.Context, enqueue Enqueue) error
 	// Lazy, if not nil, makes this a placeholder for controllers that start when they are needed. It
-	// only has a Name and Sources, and any key from them means that they are needed.
+	// only has a Name, their User and Sources, and any key from these means that they are needed.
 	Lazy *Lazy
 }
 
@@ -140,7 +145,7 @@ func Run(ctx context.Context, cfg Config, controllers []Controller) error {
 	errs := make([]error, len(loops))
 	for _, c := range controllers {
 		if c.Lazy != nil {
-			lazy = append(lazy, c.Lazy.start(ctx, cfg, cancel))
+			lazy = append(lazy, c.Lazy.start(ctx, cfg, c.User, cancel))
 		}
 		for _, inf := range c.OwnInformers {
 			wg.Go(func() { inf.RunWithContext(ctx) })

@@ -80,7 +80,7 @@ type rule struct {
 
 // leaves are packages that do not depend on any component of Skiff. All packages may import them.
 var leaves = []string{
-	"internal/atomicfile", "internal/configfile", "internal/confine", "internal/connlimit", "internal/conntrack", "internal/crosssite", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/grant", "internal/helmchart", "internal/hostnet", "internal/imageshare", "internal/informers", "internal/ingressconfig", "internal/initsystem", "internal/linger", "internal/memory",
+	"internal/atomicfile", "internal/configfile", "internal/confine", "internal/connlimit", "internal/conntrack", "internal/crosssite", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/grant", "internal/helmchart", "internal/hostnet", "internal/identity", "internal/imageshare", "internal/informers", "internal/ingressconfig", "internal/initsystem", "internal/linger", "internal/memory",
 	"internal/metric", "internal/mounts", "internal/nearest", "internal/netnstest", "internal/networkpolicy", "internal/ociruntime", "internal/order", "internal/printable", "internal/process", "internal/prune", "internal/quantity", "internal/resourcemetrics", "internal/rmtree", "internal/runstate", "internal/safepath", "internal/seconds", "internal/tlsconfig", "internal/userlimit", "internal/version", "internal/volumeapi", "internal/volumes", "internal/wallclock", "internal/wellknown", "scripts",
 	"internal/release", "internal/upgrade",
 }
@@ -154,6 +154,7 @@ var rules = []rule{
 	{"server/tunnel", []string{"internal/tunnelproto"}, "a tunnel identifies nodes by name, and does not interpret the data"},
 	{"server/peertls", []string{"internal/pki"}, "servers identify one another by their certificates"},
 	{"server/reconcile", append([]string{"server/reconcile/..."}, access...), "the engine accesses the cluster only through the API"},
+	{"server/reconcile/controllertest", append([]string{"server/reconcile/...", "server/authz/bootstrap", "server/authz/rbac"}, access...), "controllers are tested under their default roles"},
 	{"server/controllers", append([]string{"server/reconcile/...", "server/controllers/...", "server/externalhttp", "server/join", "server/policyexpression", "server/quota", "proxy/service"}, access...),
 		"a controller accesses the cluster only through the API, so that it can run on any server"},
 	{"server/manifests", append([]string{"server/adminapi", "server/manifests/...", "server/reconcile/..."}, access...), "manifests are only applied through the API, like by a user"},

@@ -26,11 +26,13 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"skiff/internal/apiclient"
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/scheduler"
 	"skiff/server/api"
 	"skiff/server/controllers/resourceclaim"
 	"skiff/server/reconcile"
+	"skiff/server/reconcile/controllertest"
 	"skiff/server/registry/builtin"
 	"skiff/server/registry/core"
 	"skiff/store/storetest"
@@ -89,7 +91,7 @@ func (c *cluster) background(factory informers.Factory, f func(context.Context) 
 }
 
 func (c *cluster) startScheduler() {
-	config := rest.CopyConfig(c.config)
+	config := controllertest.Enforce(c.t, c.config, identity.Scheduler)
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return transport{c, next} })
 	client := kubernetes.NewForConfigOrDie(config)
 	factory := informers.New(client, informers.Options{})

@@ -3,12 +3,15 @@ package certificates
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 
 	certificatesv1 "k8s.io/api/certificates/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
+	"skiff/internal/identity"
 	"skiff/server/admission"
 )
 
@@ -39,6 +42,9 @@ func (c ConfigMapRestriction) Validate(ctx context.Context, a *admission.Attribu
 	if !a.Is("", "configmaps", "") || a.Namespace != metav1.NamespaceSystem || a.Operation == admission.Connect {
 		return nil
 	}
+	if identity.IsOwn(a.User) && keepsData(a) {
+		return nil // the garbage collector, or a storage migration
+	}
 	name := a.ObjectName()
 	for _, g := range guarded {
 		if strings.HasPrefix(name, g.prefix) && !mayFor(ctx, c.Authorizer, a.User, g.verb, g.signer) {
@@ -46,4 +52,11 @@ func (c ConfigMapRestriction) Validate(ctx context.Context, a *admission.Attribu
 		}
 	}
 	return nil
+}
+
+// keepsData reports whether a write is an update that leaves the content as it is.
+func keepsData(a *admission.Attributes) bool {
+	now, _ := a.Object.(*corev1.ConfigMap)
+	old, _ := a.OldObject.(*corev1.ConfigMap)
+	return now != nil && old != nil && maps.Equal(now.Data, old.Data) && maps.Equal(now.Labels, old.Labels)
 }

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/internal/identity"
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
 )
@@ -35,6 +36,19 @@ func TestRecords(t *testing.T) {
 		for _, op := range []admission.Operation{admission.Create, admission.Update, admission.Delete} {
 			a := at.Write(op, "configmaps", cm, cm, at.Bob())
 			at.Check(t, string(op)+" "+tc.name, tc.plugin.Validate(t.Context(), a), tc.want)
+		}
+	}
+}
+
+// TestMigration checks that a controller may write a record again, but not change it.
+func TestMigration(t *testing.T) {
+	record := func(key string) *corev1.ConfigMap {
+		return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "skiff-node-key.box"}, Data: map[string]string{"key": key}}
+	}
+	for key, allowed := range map[string]bool{"old": true, "new": false} {
+		a := at.Write(admission.Update, "configmaps", record(key), record("old"), identity.Account("storage-version-migrator-controller"))
+		if err := (ConfigMapRestriction{allow("", "")}).Validate(t.Context(), a); (err == nil) != allowed {
+			t.Errorf("the %s key: %v", key, err)
 		}
 	}
 }

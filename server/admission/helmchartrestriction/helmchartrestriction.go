@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -17,6 +18,7 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"skiff/internal/helmchart"
+	"skiff/internal/identity"
 	"skiff/server/admission"
 )
 
@@ -44,6 +46,11 @@ func (p Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
 	case !isChart && resource != helmchart.Configs.GroupResource() || !p.isOwn(ctx):
 		return nil
 	}
+	object, ok := a.Object.(*unstructured.Unstructured)
+	old, isUpdate := a.OldObject.(*unstructured.Unstructured)
+	if ok && isUpdate && identity.IsOwn(a.User) && reflect.DeepEqual(old.Object["spec"], object.Object["spec"]) {
+		return nil // controllers write the status, finalizers and owners, and migrate the storage
+	}
 	verb := "create"
 	if a.Operation == admission.Delete {
 		verb = "delete" // which the controllers for namespaces and for garbage may
@@ -51,11 +58,9 @@ func (p Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
 	if a.Namespace != metav1.NamespaceSystem && !p.may(ctx, a, verb, a.Resource) {
 		return a.Forbidden(fmt.Errorf("charts are installed with the rights of the cluster's administrator, so this also needs permission to %s %s in kube-system", verb, resource.Resource))
 	}
-	object, ok := a.Object.(*unstructured.Unstructured)
 	if !ok {
 		return nil
 	}
-	old, isUpdate := a.OldObject.(*unstructured.Unstructured)
 	if isUpdate && field(old, "driver") != nil && field(old, "driver") != field(object, "driver") {
 		return a.Forbidden(errors.New("spec.driver cannot be changed, because Helm would no longer find the release"))
 	}

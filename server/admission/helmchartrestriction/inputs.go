@@ -17,11 +17,15 @@ import (
 
 	"skiff/internal/helmchart"
 	"skiff/server/admission"
+	"skiff/internal/identity"
 )
 
 // validateInput protects the Secrets and ConfigMaps that decide what Helm does: those that a chart's settings
 // name, and the records of its release.
 func (p Plugin) validateInput(ctx context.Context, a *admission.Attributes) error {
+	if identity.IsOwn(a.User) && sameContent(a.Object, a.OldObject) {
+		return nil // a storage migration, which may only patch
+	}
 	releases := slices.Compact(slices.Concat(releasesOf(a.Object), releasesOf(a.OldObject)))
 	// Controllers with rights in all namespaces delete and rewrite objects, but some also write what a tenant dictates.
 	forgeable := len(releases) > 0 && a.Operation != admission.Delete && !sameContent(a.Object, a.OldObject)

@@ -34,6 +34,10 @@ var (
 	// the role system:node.
 	//go:embed noderoles.txt
 	nodeRolesText string
+	// The roles of the controllers that upstream lacks, or runs with all permissions. They do not
+	// cover informers, which run as system:kube-controller-manager.
+	//go:embed skiffroles.txt
+	skiffRolesText string
 )
 
 // Policy is a set of roles and bindings.
@@ -47,7 +51,7 @@ type Policy struct {
 // DefaultPolicy returns the default roles and bindings.
 func DefaultPolicy() Policy {
 	p := parser{}
-	for _, text := range []string{clusterRolesText, controllerRolesText, namespaceRolesText, bindingsText, nodeRolesText} {
+	for _, text := range []string{clusterRolesText, controllerRolesText, namespaceRolesText, bindingsText, nodeRolesText, skiffRolesText} {
 		for line := range strings.Lines(text) {
 			p.line(strings.TrimRight(line, "\n"))
 		}

@@ -14,9 +14,9 @@ import (
 
 var update = flag.Bool("update", false, "write the golden file")
 
-// TestPolicyGolden compares the policy with a golden file that contains one object per line. When
-// the file was written, it was compared with the fixtures of upstream v1.37.2. The objects in
-// noderoles.txt are Skiff's own.
+// TestPolicyGolden compares the policy with a golden file that contains one object per line.
+// TestRolesLikeUpstream in test/oracle compares it with upstream's. The objects in noderoles.txt and
+// skiffroles.txt are Skiff's own.
 func TestPolicyGolden(t *testing.T) {
 	var got bytes.Buffer
 	enc := json.NewEncoder(&got)

@@ -26,6 +26,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/utils/clock"
 
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/internal/pki"
 	"skiff/server/reconcile"
@@ -101,6 +102,9 @@ func (r *reconciler) reconcile(ctx context.Context, cached *certificatesv1.Certi
 	}
 	request := cached.DeepCopy()
 	csr.AddCondition(request, v.condition, v.reason, v.message, r.clock.Now())
+	if request.Spec.SignerName == certificatesv1.KubeAPIServerClientKubeletSignerName {
+		ctx = identity.With(ctx, identity.Account("certificate-controller")) // upstream approves only these
+	}
 	if _, err := r.client.CertificatesV1().CertificateSigningRequests().UpdateApproval(ctx, request.Name, request, metav1.UpdateOptions{}); err != nil {
 		return reconcile.Result{}, fmt.Errorf("update the approval of certificate request %s: %w", request.Name, err)
 	}

@@ -29,6 +29,7 @@ import (
 
 	"skiff/internal/apiclient"
 	"skiff/internal/clusterinfo"
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/internal/pki"
 	"skiff/server/adminapi"
@@ -42,6 +43,7 @@ import (
 	"skiff/server/controllers/tokencleaner"
 	"skiff/server/join"
 	"skiff/server/reconcile"
+	"skiff/server/reconcile/controllertest"
 	"skiff/server/registry/authorization"
 	"skiff/server/registry/builtin"
 	certificatesregistry "skiff/server/registry/certificates"
@@ -96,16 +98,17 @@ func start(t *testing.T) *cluster {
 	must(t, bootstrap.Ensure(ctx, c.admin))
 	names := pki.ServerNames{NodeName: "server", ClusterDomain: "cluster.local", NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, Extra: []string{"*.example.com"}}
 	clk := clock.RealClock{}
-	list := []reconcile.Controller{
-		csrapproving.New(c.admin, f, clk, csrapproving.Config{
+	own := kubernetes.NewForConfigOrDie(controllertest.Enforce(t, apiclient.InProcess(identity.Handler(c.api), identity.ControllerManager), identity.ControllerManager))
+	list := controllertest.WithUsers(t,
+		csrapproving.New(own, f, clk, csrapproving.Config{
 			ServerNames:  func(context.Context) (pki.Names, error) { return names.Names(), nil },
 			ServiceCIDRs: []netip.Prefix{serviceRange}, ClusterCIDRs: []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16")},
 			IsServer: func(name string) bool { return name == "witness" },
 			NodeAt:   func(ip netip.Addr) string { return c.connected[ip] },
 		}),
-		newKeys(c.admin, f, keys, clk), tokencleaner.New(c.admin, clk),
-		csrsigning.New(c.admin, f, clk, csrsigning.Config{Client: p.Client, Serving: p.Server}),
-	}
+		newKeys(own, f, keys, clk), tokencleaner.New(own, clk),
+		csrsigning.New(own, f, clk, csrsigning.Config{Client: p.Client, Serving: p.Server}),
+	)
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	done := make(chan error)
 	go func() {

@@ -43,11 +43,12 @@ const nodesKey = "nodes"
 func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, log *slog.Logger, isServer func(node string) bool) reconcile.Controller {
 	svc, pod, node, slice := f.Services(), f.Pods(), f.Nodes(), f.EndpointSlices()
 	tracker, topology := libutil.NewEndpointSliceTracker(), topologycache.NewTopologyCache()
+	own := &libClient{Interface: client}
 	r := &reconciler{
-		services: svc.Lister(), backends: services.Backends{Pods: pod.Lister(), IsServer: isServer, Events: events}, nodes: node.Lister(), slices: slice.Lister(),
+		client: own, services: svc.Lister(), backends: services.Backends{Pods: pod.Lister(), IsServer: isServer, Events: events}, nodes: node.Lister(), slices: slice.Lister(),
 		events: events, log: logr.FromSlogHandler(log.Handler()), tracker: tracker, topology: topology,
 		triggers: libutil.NewTriggerTimeTracker(),
-		lib: lib.NewReconciler(client, node.Lister(), maxEndpointsPerSlice, tracker, topology, events, name,
+		lib: lib.NewReconciler(own, node.Lister(), maxEndpointsPerSlice, tracker, topology, events, name,
 			lib.WithPreferSameTrafficDistributionEnabled(true)),
 	}
 	return reconcile.Controller{
@@ -62,6 +63,7 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 }
 
 type reconciler struct {
+	client   *libClient
 	services corelisters.ServiceLister
 	backends services.Backends
 	nodes    corelisters.NodeLister
@@ -105,6 +107,7 @@ func onNode(old, new *corev1.Node, enqueue func(string)) {
 
 // Reconcile implements reconcile.Reconciler.
 func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Result, error) {
+	r.client.ctx.Store(&ctx)
 	if key == nodesKey {
 		return reconcile.Result{}, r.reconcileNodes(ctx)
 	}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/server/controllers/ingress/translate"
 	"skiff/server/reconcile"
@@ -95,7 +96,7 @@ func (p *policies) list(ctx context.Context) (all []*translate.Policy, wait time
 }
 
 func (p *policies) watch(r schema.GroupResource) *policyWatch {
-	ctx, stop := context.WithCancel(p.ctx)
+	ctx, stop := context.WithCancel(identity.With(p.ctx, identity.ControllerManager)) // like all informers
 	informer := informers.NewConverted(p.Dynamic, p.Definitions, r, translate.ReadPolicy)
 	changed := func(objects ...any) {
 		for _, obj := range objects {

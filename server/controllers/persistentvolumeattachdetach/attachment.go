@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/identity"
 	"skiff/internal/volumes"
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/pods"
@@ -61,6 +62,9 @@ func (r *reconciler) attach(ctx context.Context, s *state, name string, n *need)
 	return nil
 }
 
+// Attacher stands in for the attacher of a CSI driver, which volumes of the built-in iSCSI driver lack.
+var Attacher = identity.Account("skiff-iscsi-attacher")
+
 // confirm reports a volume as attached if no driver has to do that.
 func (r *reconciler) confirm(ctx context.Context, a *storagev1.VolumeAttachment) error {
 	if a.Spec.Attacher != volumes.ISCSIDriver || a.Status.Attached || a.DeletionTimestamp != nil {
@@ -68,7 +72,7 @@ func (r *reconciler) confirm(ctx context.Context, a *storagev1.VolumeAttachment)
 	}
 	a = a.DeepCopy()
 	a.Status.Attached = true
-	_, err := r.client.StorageV1().VolumeAttachments().UpdateStatus(ctx, a, metav1.UpdateOptions{})
+	_, err := r.client.StorageV1().VolumeAttachments().UpdateStatus(identity.With(ctx, Attacher), a, metav1.UpdateOptions{})
 	return reconcile.IgnoreNotFound(err)
 }
 

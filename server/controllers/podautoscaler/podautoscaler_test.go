@@ -22,7 +22,9 @@ import (
 )
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {
-	cfg := Config{Scales: deploymentScales{e.Client}, Metrics: annotationMetrics{e}}
+	fakes := e // they stand for other APIs, so the controller's role does not apply
+	fakes.Client = kubernetes.NewForConfigOrDie(e.API.Config())
+	cfg := Config{Scales: deploymentScales{fakes.Client}, Metrics: annotationMetrics{fakes}}
 	return []reconcile.Controller{New(e.Client, e.Informers, e.Events, e.Clock, cfg)}, nil
 }
 

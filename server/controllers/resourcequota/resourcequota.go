@@ -8,7 +8,6 @@ package resourcequota
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -20,7 +19,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/types"
 	quotav1 "k8s.io/apiserver/pkg/quota/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
@@ -107,20 +105,33 @@ func (r *reconciler) update(ctx context.Context, q *corev1.ResourceQuota, counte
 		return nil
 	}
 	q.Status = corev1.ResourceQuotaStatus{Hard: q.Spec.Hard, Used: used}
-	client := r.client.CoreV1().ResourceQuotas(q.Namespace)
-	_, err := client.UpdateStatus(ctx, q, metav1.UpdateOptions{})
+	_, err := r.client.CoreV1().ResourceQuotas(q.Namespace).UpdateStatus(ctx, q, metav1.UpdateOptions{})
 	if hasLimits || !apierrors.IsConflict(err) {
 		return err
 	}
 	// A steady stream of writes spoils every count. It must not keep new limits from taking effect.
-	patch, patchErr := json.Marshal([]map[string]any{
-		{"op": "test", "path": "/spec/hard", "value": q.Spec.Hard}, {"op": "add", "path": "/status/hard", "value": q.Spec.Hard},
-	})
-	if patchErr == nil {
-		// If the patch fails, the retry of the count writes the limits.
-		_, _ = client.Patch(ctx, q.Name, types.JSONPatchType, patch, metav1.PatchOptions{}, "status")
-	}
+	r.writeLimits(ctx, q.Namespace, q.Name)
 	return err
+}
+
+// limitAttempts is how often writeLimits tries to get in between the writes of admission.
+const limitAttempts = 20
+
+// writeLimits copies a quota's limits to its status. If that fails, the retry of the count does it.
+// Upstream's role allows neither a get nor a patch.
+func (r *reconciler) writeLimits(ctx context.Context, namespace, name string) {
+	client := r.client.CoreV1().ResourceQuotas(namespace)
+	for range limitAttempts {
+		now, err := client.List(ctx, reconcile.Named(name))
+		if err != nil || len(now.Items) == 0 {
+			return
+		}
+		q := &now.Items[0]
+		q.Status.Hard = q.Spec.Hard
+		if _, err := client.UpdateStatus(ctx, q, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
+			return
+		}
+	}
 }
 
 // list returns the current objects of a resource in a namespace.

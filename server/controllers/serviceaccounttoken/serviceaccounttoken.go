@@ -22,6 +22,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/server/reconcile"
 )
@@ -101,6 +102,8 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 		return reconcile.Result{}, err
 	case sa == nil:
 		return reconcile.Result{}, r.remove(ctx, secret)
+	case sa.Labels[identity.AccountLabel] != "":
+		return reconcile.Result{}, nil // or whoever may write Secrets in kube-system would get the controllers' roles
 	}
 	return reconcile.Result{}, r.fill(ctx, secret, sa)
 }

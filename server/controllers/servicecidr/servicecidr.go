@@ -22,6 +22,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"skiff/internal/clusterinfo"
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/server/reconcile"
 )
@@ -102,7 +103,8 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 		if key != defaultName || len(r.want) == 0 {
 			return reconcile.Result{}, nil
 		}
-		_, err = r.client.NetworkingV1().ServiceCIDRs().Create(ctx, &networkingv1.ServiceCIDR{
+		// Like upstream, the API server creates it, from its flags.
+		_, err = r.client.NetworkingV1().ServiceCIDRs().Create(identity.With(ctx, identity.APIServer), &networkingv1.ServiceCIDR{
 			ObjectMeta: metav1.ObjectMeta{Name: defaultName}, Spec: networkingv1.ServiceCIDRSpec{CIDRs: r.want},
 		}, metav1.CreateOptions{})
 		if apierrors.IsAlreadyExists(err) {

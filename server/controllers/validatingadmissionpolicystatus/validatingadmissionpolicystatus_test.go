@@ -15,11 +15,13 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"skiff/internal/apiclient"
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/server/api"
 	"skiff/server/controllers/validatingadmissionpolicystatus"
 	"skiff/server/openapi"
 	"skiff/server/reconcile"
+	"skiff/server/reconcile/controllertest"
 	"skiff/server/registry/builtin"
 	"skiff/store/storetest"
 )
@@ -34,13 +36,14 @@ func start(t *testing.T) kubernetes.Interface {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client := kubernetes.NewForConfigOrDie(apiclient.InProcess(srv, &user.DefaultInfo{Name: "test", Groups: []string{user.SystemPrivilegedGroup}}))
+	config := apiclient.InProcess(srv, &user.DefaultInfo{Name: "test", Groups: []string{user.SystemPrivilegedGroup}})
+	client, own := kubernetes.NewForConfigOrDie(config), kubernetes.NewForConfigOrDie(controllertest.Enforce(t, config, identity.ControllerManager))
 	f := informers.New(client, informers.Options{})
-	c := validatingadmissionpolicystatus.New(client, f, clock.RealClock{})
+	list := controllertest.WithUsers(t, validatingadmissionpolicystatus.New(own, f, clock.RealClock{}))
 	var running sync.WaitGroup
 	running.Go(func() {
 		cfg := reconcile.Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), StartInformers: f.Start}
-		if err := reconcile.Run(t.Context(), cfg, []reconcile.Controller{c}); err != nil {
+		if err := reconcile.Run(t.Context(), cfg, list); err != nil {
 			t.Error(err)
 		}
 	})

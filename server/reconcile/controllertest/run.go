@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
+	"skiff/internal/identity"
 	"skiff/internal/informers"
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/events"
@@ -54,6 +55,8 @@ type Build func(e Env) ([]reconcile.Controller, error)
 //	expect FILE RESOURCE PATH...    compare a table of the resource's objects
 //	count RESOURCE N         compare the number of the resource's objects with N or MIN-MAX
 //	peek FILE RESOURCE PATH...      like expect, for a transient state; skipped with faults
+//
+// The controllers have the users and roles that they have in a server; see Enforce.
 //
 // Pods with the label test=broken never become ready. Nodes reject pods with test=refused.
 //
@@ -144,6 +147,7 @@ func (s *session) start() {
 	if s.fault != nil {
 		cfg.Transport = &faulty{api: s.api, faults: s.fault}
 	}
+	cfg = Enforce(s.t, cfg, identity.ControllerManager)
 	client, err := kubernetes.NewForConfig(cfg)
 	if err != nil {
 		s.t.Fatal(err)
@@ -154,12 +158,13 @@ func (s *session) start() {
 	}
 	log := slog.New(slog.NewTextHandler(testWriter{s}, nil))
 	sink := events.NewBroadcaster(s.user, clock.RealClock{}, log)
-	f := informers.New(client, informers.Options{})
+	f := informers.New(s.user, informers.Options{})
 	s.env = Env{API: s.api, Client: client, Metadata: meta, Informers: f, Events: sink.NewRecorder("test"), Clock: clock.RealClock{}}
 	list, err := s.build(s.env)
 	if err != nil {
 		s.t.Fatal(err)
 	}
+	list = WithUsers(s.t, list...)
 	s.done.Go(func() {
 		err := reconcile.Run(ctx, reconcile.Config{Logger: log, StartInformers: f.Start}, list)
 		if err != nil {

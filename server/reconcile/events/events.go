@@ -21,6 +21,8 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/client-go/tools/reference"
 	"k8s.io/utils/clock"
+
+	"skiff/internal/identity"
 )
 
 // maxPendingBytes limits the memory of unsent events. Further events are dropped, because events
@@ -30,10 +32,11 @@ const maxPendingBytes = 6 << 20
 
 // pendingEvent is what is needed to build an event, at less than half of its size.
 type pendingEvent struct {
-	regarding                             *corev1.ObjectReference
-	annotations                           map[string]string
-	component, eventType, reason, message string
-	at                                    time.Time
+	regarding                  *corev1.ObjectReference
+	from                       *recorder
+	annotations                map[string]string
+	eventType, reason, message string
+	at                         time.Time
 	// size is its memory in bytes.
 	size int
 }
@@ -54,8 +57,8 @@ func (p *pendingEvent) event() *corev1.Event {
 		},
 		InvolvedObject: *p.regarding, Reason: p.reason, Message: p.message, Type: p.eventType,
 		FirstTimestamp: metav1.NewTime(p.at), LastTimestamp: metav1.NewTime(p.at), Count: 1,
-		Source:              corev1.EventSource{Component: p.component},
-		ReportingController: p.component,
+		Source:              corev1.EventSource{Component: p.from.component},
+		ReportingController: p.from.component,
 	}
 }
 
@@ -88,7 +91,12 @@ func NewBroadcaster(client kubernetes.Interface, c clock.PassiveClock, log *slog
 
 // NewRecorder returns a recorder for events with component as their source.
 func (b *Broadcaster) NewRecorder(component string) record.EventRecorder {
-	return &recorder{broadcaster: b, component: component}
+	return b.NewRecorderAs(nil, component)
+}
+
+// NewRecorderAs is like NewRecorder, for events that are written as u; see identity.With.
+func (b *Broadcaster) NewRecorderAs(u *identity.User, component string) record.EventRecorder {
+	return &recorder{broadcaster: b, user: u, component: component}
 }
 
 // Close drops unsent events and waits for the request in progress.
@@ -103,6 +111,7 @@ func (b *Broadcaster) Close() {
 
 type recorder struct {
 	broadcaster *Broadcaster
+	user        *identity.User
 	component   string
 }
 
@@ -129,7 +138,7 @@ func (r *recorder) record(object runtime.Object, annotations map[string]string, 
 	}
 	e := &pendingEvent{
 		regarding: ref, annotations: annotations, at: r.broadcaster.clock.Now(),
-		component: r.component, eventType: eventtype, reason: reason, message: message,
+		from: r, eventType: eventtype, reason: reason, message: message,
 	}
 	e.size = e.estimateSize()
 	r.broadcaster.add(e)
@@ -160,13 +169,13 @@ func (b *Broadcaster) send() {
 		b.pending[0] = nil
 		b.pending, b.bytes = b.pending[1:], b.bytes-e.size
 		b.mu.Unlock()
-		b.write(e.event())
+		b.write(identity.With(b.ctx, e.from.user), e.event())
 	}
 }
 
 // write creates the event or increments the count of an equal one. Events that the API server
 // rejects are dropped.
-func (b *Broadcaster) write(e *corev1.Event) {
+func (b *Broadcaster) write(ctx context.Context, e *corev1.Event) {
 	res, err := b.correlator.EventCorrelate(e)
 	if err != nil || res.Skip {
 		return
@@ -175,11 +184,11 @@ func (b *Broadcaster) write(e *corev1.Event) {
 	events := b.client.CoreV1().Events(e.Namespace)
 	var out *corev1.Event
 	if e.Count > 1 {
-		out, err = events.Patch(b.ctx, e.Name, types.StrategicMergePatchType, res.Patch, metav1.PatchOptions{})
+		out, err = events.Patch(ctx, e.Name, types.StrategicMergePatchType, res.Patch, metav1.PatchOptions{})
 	}
 	if e.Count <= 1 || apierrors.IsNotFound(err) {
 		e.ResourceVersion = ""
-		out, err = events.Create(b.ctx, e, metav1.CreateOptions{})
+		out, err = events.Create(ctx, e, metav1.CreateOptions{})
 	}
 	switch {
 	case err == nil:

@@ -13,16 +13,25 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/kubernetes"
 	corelisters "k8s.io/client-go/listers/core/v1"
+
+	"skiff/server/reconcile"
 )
 
 // Get returns a node. If the cache does not have it, Get asks the API server, because the caches of two
 // kinds can have different ages.
 func Get(ctx context.Context, cached corelisters.NodeLister, client kubernetes.Interface, name string) (*corev1.Node, error) {
 	n, err := cached.Get(name)
-	if apierrors.IsNotFound(err) {
-		return client.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
+	if !apierrors.IsNotFound(err) {
+		return n, err
 	}
-	return n, err
+	found, err := client.CoreV1().Nodes().List(ctx, reconcile.Named(name))
+	if err != nil {
+		return nil, err
+	}
+	if len(found.Items) == 0 {
+		return nil, apierrors.NewNotFound(corev1.Resource("nodes"), name)
+	}
+	return &found.Items[0], nil
 }
 
 // WithHostname returns the node with the label kubernetes.io/hostname, nil if there is none. Like Get, it

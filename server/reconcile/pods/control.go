@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/record"
 
+	"skiff/server/reconcile"
 	"skiff/server/reconcile/expectations"
 )
 
@@ -110,8 +111,8 @@ func (c Control) expectExisting(ctx context.Context, key string, pod *corev1.Pod
 }
 
 func (c Control) isDeleted(ctx context.Context, pod *corev1.Pod) bool {
-	now, err := c.Client.CoreV1().Pods(pod.Namespace).Get(ctx, pod.Name, metav1.GetOptions{})
-	return apierrors.IsNotFound(err) || err == nil && (now.UID != pod.UID || now.DeletionTimestamp != nil)
+	now, err := c.Client.CoreV1().Pods(pod.Namespace).List(ctx, reconcile.Named(pod.Name))
+	return err == nil && (len(now.Items) == 0 || now.Items[0].UID != pod.UID || now.Items[0].DeletionTimestamp != nil)
 }
 
 // Patch sends a strategic merge patch for a pod.

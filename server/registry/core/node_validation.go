@@ -16,11 +16,11 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
 	netutils "k8s.io/utils/net"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/identity"
 	"skiff/server/registry/errorvalue"
 	"skiff/server/registry/podspec"
 )
@@ -228,7 +228,7 @@ func validateNodeIdentity(ctx context.Context, s, old *corev1.NodeSpec) field.Er
 // Upstream has no such exception, so there all nodes have to be deleted and registered again.
 func addsFamily(ctx context.Context, s, old *corev1.NodeSpec) bool {
 	u, ok := request.UserFrom(ctx)
-	return ok && u.GetName() == user.KubeControllerManager && len(old.PodCIDRs) == 1 && len(s.PodCIDRs) == 2 && s.PodCIDRs[0] == old.PodCIDRs[0]
+	return ok && identity.IsOwn(u) && len(old.PodCIDRs) == 1 && len(s.PodCIDRs) == 2 && s.PodCIDRs[0] == old.PodCIDRs[0]
 }
 
 // nodeConfig checks a node's config source. The feature was removed, but existing objects may

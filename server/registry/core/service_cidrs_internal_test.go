@@ -14,6 +14,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
 
+	"skiff/internal/identity"
 	"skiff/server/registry"
 )
 
@@ -66,15 +67,15 @@ func TestAddedRanges(t *testing.T) {
 func TestOnlyTheControllerAddsAFamily(t *testing.T) {
 	old := &corev1.NodeSpec{PodCIDRs: []string{"10.42.0.0/24"}}
 	for _, c := range []struct {
-		user   string
+		user   user.Info
 		blocks []string
 		valid  bool
 	}{
-		{user.KubeControllerManager, []string{"10.42.0.0/24", "fd42::/64"}, true},
-		{user.KubeControllerManager, []string{"10.42.1.0/24", "fd42::/64"}, false},
-		{"admin", []string{"10.42.0.0/24", "fd42::/64"}, false},
+		{identity.Account("node-controller"), []string{"10.42.0.0/24", "fd42::/64"}, true},
+		{identity.Account("node-controller"), []string{"10.42.1.0/24", "fd42::/64"}, false},
+		{&identity.Account("node-controller").DefaultInfo, []string{"10.42.0.0/24", "fd42::/64"}, false},
 	} {
-		ctx := request.WithUser(t.Context(), &user.DefaultInfo{Name: c.user})
+		ctx := request.WithUser(t.Context(), c.user)
 		if errs := validateNodeIdentity(ctx, &corev1.NodeSpec{PodCIDRs: c.blocks}, old); (len(errs) == 0) != c.valid {
 			t.Errorf("%+v: %v", c, errs)
 		}

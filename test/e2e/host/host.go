@@ -74,6 +74,8 @@ type Host struct {
 	Hostname string
 	// Binary is the skiff executable that runs on the host.
 	Binary string
+	// RefusesControllers is set by tests that take permissions away from the server's controllers.
+	RefusesControllers bool
 
 	t       testing.TB
 	place   *place
@@ -184,6 +186,7 @@ func (h *Host) remove() {
 	h.t.Helper()
 	h.showCluster()
 	h.endProcess()
+	h.checkPermissions()
 	h.showLog()
 	if h.place.installed() {
 		h.used = true

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"skiff/internal/identity"
 )
 
 // shownLog is the number of bytes of its log that a failed test shows.
@@ -20,6 +22,17 @@ func (h *Host) Log() string {
 		h.t.Fatal(err)
 	}
 	return string(log)
+}
+
+// checkPermissions fails the test if a server has refused one of its own controllers, so that users do not have to
+// find a gap in a role.
+func (h *Host) checkPermissions() {
+	h.t.Helper()
+	for line := range strings.Lines(h.Log()) {
+		if !h.RefusesControllers && strings.Contains(line, identity.RefusedMessage) {
+			h.t.Errorf("%s: %s", h.Name, line)
+		}
+	}
 }
 
 // showCluster logs the objects in the cluster after a failed test.

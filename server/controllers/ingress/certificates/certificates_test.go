@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/internal/identity"
 	"skiff/internal/ingressconfig"
 	"skiff/server/reconcile"
 	"skiff/server/reconcile/controllertest"
@@ -22,7 +23,11 @@ func TestOwnCA(t *testing.T) {
 		var i *Issuer
 		defer controllertest.Start(t, func(e controllertest.Env) ([]reconcile.Controller, error) {
 			i = New(Deps{Client: e.Client.CoreV1().Secrets(ingressconfig.Namespace), Secrets: e.Informers.Secrets().Informer(), Events: e.Events, Clock: e.Clock})
-			return i.Controllers(), nil
+			list := i.Controllers()
+			for n := range list {
+				list[n].User = identity.Account("skiff-ingress-controller")
+			}
+			return list, nil
 		})()
 		verify := func() *x509.Certificate {
 			t.Helper()

@@ -1,0 +1,169 @@
+package controllers
+
+import (
+	"errors"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	accounts "k8s.io/apiserver/pkg/authentication/serviceaccount"
+	"k8s.io/client-go/tools/record"
+
+	"skiff/internal/identity"
+	"skiff/proxy/service"
+	"skiff/server/controllers/apiserviceavailability"
+	"skiff/server/controllers/apiserviceregistration"
+	"skiff/server/controllers/clusterauthenticationtrust"
+	"skiff/server/controllers/garbagecollector"
+	"skiff/server/controllers/helm"
+	"skiff/server/controllers/ingress"
+	"skiff/server/controllers/leaderelection"
+	"skiff/server/controllers/loadbalancer"
+	"skiff/server/controllers/localvolume"
+	"skiff/server/controllers/persistentvolumeattachdetach"
+	"skiff/server/controllers/persistentvolumebinder"
+	"skiff/server/controllers/podautoscaler"
+	"skiff/server/controllers/serviceaccount"
+	"skiff/server/controllers/serviceaccounttoken"
+	"skiff/server/controllers/serviceaddresswarning"
+	"skiff/server/controllers/servicecidr"
+	"skiff/server/controllers/upgrade"
+	"skiff/server/reconcile"
+)
+
+// builder collects the controllers of the table.
+type builder struct {
+	Deps
+	// user is that of the current row.
+	user *identity.User
+	list []reconcile.Controller
+	err  error
+	// seen are told of each resource that has objects.
+	seen []func(schema.GroupResource)
+}
+
+func (b *builder) add(list ...reconcile.Controller) {
+	for _, c := range list {
+		c.User = b.user
+		b.list = append(b.list, c)
+	}
+}
+
+// try is add for constructors that can fail.
+func (b *builder) try(c reconcile.Controller, err error) {
+	b.add(c)
+	b.err = errors.Join(b.err, err)
+}
+
+// events returns a recorder with the name of upstream's component as the source of events.
+func (b *builder) events(component string) record.EventRecorder {
+	return b.Events.NewRecorderAs(b.user, component)
+}
+
+func (b *builder) onSeen(f func(schema.GroupResource)) { b.seen = append(b.seen, f) }
+
+// controllerAccounts adds the controller that creates the service accounts of the others.
+func (b *builder) controllerAccounts() {
+	users := []*identity.User{persistentvolumeattachdetach.Attacher}
+	for _, c := range b.list {
+		users = append(users, c.User)
+	}
+	var names []string
+	for _, u := range users {
+		if _, name, err := accounts.SplitUsername(u.Name); err == nil && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	b.add(serviceaccount.NewForControllers(b.Client, b.Informers, names))
+}
+
+func (b *builder) serviceCIDRs() {
+	b.add(servicecidr.New(b.Client, b.Informers, b.events("service-cidrs-controller"), b.Clock, b.ServiceCIDRs, b.NodeIPAM.ClusterCIDRs, b.LoadBalancer.Pools.Overlaps))
+}
+
+func (b *builder) tokens() {
+	b.add(serviceaccounttoken.New(b.Client, b.Informers, serviceaccounttoken.Config{Sign: b.SignToken, IsPermanent: b.IsTokenPermanent, CA: b.RootCA}))
+}
+
+func (b *builder) autoscaler() {
+	b.add(podautoscaler.New(b.Client, b.Informers, b.events("horizontal-pod-autoscaler"), b.Clock, podautoscaler.NewConfig(b.Client)))
+}
+
+func (b *builder) volumeBinder() {
+	builtIn := ""
+	if b.LocalVolumes != nil {
+		builtIn = localvolume.Provisioner
+	}
+	b.try(persistentvolumebinder.New(b.Client, b.Informers, b.events("persistentvolume-controller"), b.Clock, builtIn))
+}
+
+func (b *builder) attachDetach() {
+	b.try(persistentvolumeattachdetach.New(b.Client, b.Informers, b.events("attachdetach-controller"), b.Clock, b.StartInformers))
+}
+
+func (b *builder) localVolumes() {
+	if b.LocalVolumes != nil {
+		b.add(localvolume.NewClasses(b.Client, b.Informers))
+		b.add(localvolume.New(b.Client, b.Informers, b.events(localvolume.Provisioner), b.LocalVolumes)...)
+	}
+}
+
+func (b *builder) serviceAddresses() {
+	b.add(serviceaddresswarning.New(b.Informers, b.events("service-controller"), serviceaddresswarning.Config{
+		ServiceCIDRs: b.ServiceCIDRs, ClusterCIDRs: b.NodeIPAM.ClusterCIDRs, ReservedPorts: b.ReservedPorts,
+	}))
+	b.add(loadbalancer.New(b.Client, b.Informers, b.events("service-controller"), b.Clock, b.LoadBalancer, service.Ranges{
+		ServiceCIDRs: b.ServiceCIDRs, PodCIDRs: b.NodeIPAM.ClusterCIDRs, Ports: b.ReservedPorts,
+	}))
+}
+
+func (b *builder) ingress() {
+	c := ingress.New(ingress.Config{
+		Options: b.Ingress, Disabled: b.DisableIngress, LoadBalancers: b.LoadBalancer.HasPools(), ReservedPorts: b.ReservedPorts, IsServer: b.IsServer,
+		Client: b.Client, Dynamic: b.Dynamic, Definitions: b.Definitions, Informers: b.Informers, Events: b.events("ingress-controller"), Clock: b.Clock,
+	})
+	b.add(c.List()...)
+	b.onSeen(c.Seen)
+}
+
+func (b *builder) charts() {
+	c := helm.New(helm.Config{
+		Helm: b.Helm, HasOwnDefinition: b.HasOwnHelmDefinition,
+		Client: b.Client, Dynamic: b.Dynamic, Metadata: b.Metadata, Definitions: b.Definitions, Events: b.events("helm-controller"),
+	})
+	b.add(c.Placeholder())
+	b.onSeen(c.Seen)
+}
+
+func (b *builder) upgrades() {
+	c := upgrade.New(b.Upgrade, b.Dynamic, b.Definitions, b.Informers, b.Clock)
+	b.add(c.Placeholder())
+	b.onSeen(c.Seen)
+}
+
+func (b *builder) leaderElection() {
+	if b.LeaseCandidates {
+		b.add(leaderelection.New(b.Client, b.Informers, b.Clock))
+	}
+}
+
+func (b *builder) aggregation() {
+	if a := b.Aggregation; a != nil {
+		b.add(
+			apiserviceregistration.New(a.APIServices, a.Local),
+			apiserviceavailability.New(a.APIServices, b.Informers, b.Clock, a.Check),
+			clusterauthenticationtrust.New(b.Client, a.Trust),
+		)
+	}
+}
+
+func (b *builder) garbageCollector() {
+	b.add(garbagecollector.New(garbagecollector.Config{
+		Discovery: b.Client.Discovery(), Metadata: b.Metadata, Shared: sharedInformers(b.Informers), Usage: b.CustomResources,
+		DiscoveryChanged: b.DiscoveryChanged, Aggregated: b.IsAggregated, Events: b.events("garbage-collector-controller"), Clock: b.Clock, Logger: b.Logger,
+		Seen: func(r schema.GroupResource) {
+			for _, seen := range b.seen {
+				seen(r)
+			}
+		},
+	}))
+}
