@@ -4,8 +4,8 @@ import "context"
 
 type reserveKey struct{}
 
-// WithReserve returns a context whose changes may use the space that the store keeps for the time when its disk is full. It is for
-// changes that lead to more free space, such as deletions.
+// WithReserve returns a context whose changes go first when the store's disk is full: they can use the space that is closed to
+// all others. It is for changes that lead to more free space, such as deletions.
 func WithReserve(ctx context.Context) context.Context {
 	return context.WithValue(ctx, reserveKey{}, true)
 }

@@ -24,14 +24,14 @@ var state = slices.Concat(
 	in("agent", "node.key", "authority.crt", "former-authorities", "client.crt", "serving.crt", "cluster.json", "server", "offline.db", "wireguard.key", "addresses"),
 	in("audit", "audit.log", "audit-????-??-??T*.log", "audit-????-??-??T*.log.gz"),
 	in("audit", "audit-overflow.log", "audit-overflow-????-??-??T*.log", "audit-overflow-????-??-??T*.log.gz"),
-	in("containerd", "io.containerd.*", "skiff.lock", "room", "snapshotter", "tmpmounts", "overlay-check*"),
+	in("containerd", "io.containerd.*", "skiff.lock", "room", "room-[0-9]*", "snapshotter", "tmpmounts", "overlay-check*"),
 	in("kubelet", "pods", "plugins", "plugins_registry", "device-plugins", "pod-resources"),
 	in(PKIDir, "server-ca.crt", "server-ca.key", "client-ca.crt", "client-ca.key", "front-proxy-ca.crt", "front-proxy-ca.key", "peer-ca.crt", "peer-ca.key",
 		"kubelet-serving-ca.crt", "kubelet-serving-ca.key", "service-account.key", "cluster.secret", "former-authorities", "replacing.json",
 		"admin.pem", "apiserver.pem", "apiserver-kubelet-client.pem", "front-proxy-client.pem", "peer.pem", "kubelet-client.pem", "kubelet-serving.pem"),
 	in(StoreDir, "identity.json", "etcd.json", "branches.json", "lock", "purged", "seed.state",
 		"state/state.db", "state/state.db.new", "state/state.db.next", "state/mark.json",
-		"raft/journal.[0-9]*", "raft/stable.db", "raft/stable.db.tmp", "raft/vote", "raft/snapshots/[0-9]*-[0-9]*.snap", "raft/snapshots/[0-9]*-[0-9]*.tmp"),
+		"raft/journal.[0-9]*", "raft/stable.db", "raft/stable.db.tmp", "raft/vote", "raft/snapshots/[0-9]*-[0-9]*.snap", "raft/snapshots/[0-9]*-[0-9]*.tmp", "raft/snapshots/spare-*.tmp"),
 )
 
 // early is like state, but may exist before the marker. These names are nobody else's, except for that of the token,

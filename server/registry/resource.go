@@ -198,6 +198,8 @@ type Strategy struct {
 	// MayCreate returns an API status if no object can be created at present. It is the last step
 	// before a new object is written.
 	MayCreate func(ctx context.Context, obj Object) error
+	// Frees reports whether an update lets disk space be freed, so that it must work on a full disk.
+	Frees func(obj Object) bool
 	// CreateOnUpdate allows PUT to create a missing object (leases, endpoints, ...).
 	CreateOnUpdate bool
 	// AllowUnconditionalUpdate allows an update without a resourceVersion.

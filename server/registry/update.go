@@ -93,8 +93,8 @@ func (s *Store) updateOnce(ctx context.Context, key, name string, item store.Ite
 	if err := h.validate(ctx, obj, old); err != nil {
 		return WriteResult{}, err
 	}
-	if old.GetDeletionTimestamp() != nil && len(obj.GetFinalizers()) < len(old.GetFinalizers()) {
-		ctx = store.WithReserve(ctx) // the deletion waits for this
+	if old.GetDeletionTimestamp() != nil && len(obj.GetFinalizers()) < len(old.GetFinalizers()) || rules.Frees != nil && rules.Frees(obj) {
+		ctx = store.WithReserve(ctx)
 	}
 	if s.deletionDone(obj, old) {
 		return s.removeOnUpdate(ctx, key, item.Revision, obj, old, opts.DryRun)

@@ -49,7 +49,7 @@ func (f *Files) open() error {
 	if f.Snapshots, err = snapshots.Open(f.path("raft", "snapshots")); err != nil {
 		return err
 	}
-	f.Log, err = raftlog.Open(raftlog.Options{Dir: f.path("raft"), Volatile: fsm.Volatile})
+	f.Log, err = raftlog.Open(raftlog.Options{Dir: f.path("raft"), Spares: spareJournals, Volatile: fsm.Volatile})
 	return err
 }
 

@@ -182,14 +182,7 @@ func (s *Store) handleRequest(ctx context.Context, kind byte, body []byte) ([]by
 		s.broadcaster.notifyNow()
 		return binary.BigEndian.AppendUint64(nil, uint64(revision)), err
 	}
-	add := s.appendToReserve
-	if kind == kindAppend {
-		if err := s.checkDiskSpace(); err != nil {
-			return nil, err
-		}
-		add = s.appendEntry
-	}
-	results, err := add(body)
+	results, err := s.appendChecked(body, kind == kindAppendToReserve)
 	if err != nil {
 		return nil, err
 	}

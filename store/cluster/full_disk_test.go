@@ -35,8 +35,8 @@ func (d *disk) openJournal(path string, size int64) (raftlog.File, error) {
 	return f, nil
 }
 
-// TestReserve fills the disks of all servers. Deletions still work on each of them, but never use so much space that
-// the cluster loses its leader, however many there are at the same time.
+// TestReserve fills the disks of all servers. Changes and deletions still work on each of them, but never use so much space
+// that the cluster loses its leader, however many there are at the same time.
 func TestReserve(t *testing.T) {
 	var d disk
 	c := &servers{t: t, net: storetest.NewNetwork(t), dir: t.TempDir(), open: map[string]*cluster.Store{}, openJournal: d.openJournal}
@@ -53,14 +53,23 @@ func TestReserve(t *testing.T) {
 	}
 	leader := c.leader()
 	var err error
-	for i := 0; err == nil; i++ {
-		err = put(leader, fmt.Sprint("pods/", i), false)
-	}
-	if !errors.Is(err, store.ErrNoSpace) {
-		t.Fatal(err)
+	count := 0
+	// The first leader may hand over before the others know that their disks are full, too.
+	for range 3 {
+		for err = nil; err == nil; count++ {
+			err = put(leader, fmt.Sprint("pods/", count), false)
+		}
+		if !errors.Is(err, store.ErrNoSpace) {
+			t.Fatal(err)
+		}
+		for range 500 { // more than a journal holds
+			if err := put(leader, "pods/0", false); err != nil {
+				t.Fatalf("a change that adds nothing: %v", err)
+			}
+		}
 	}
 	for _, name := range c.names {
-		if err := put(name, "pods/deleted", false); !errors.Is(err, store.ErrNoSpace) {
+		if err := put(name, "pods/new", false); !errors.Is(err, store.ErrNoSpace) {
 			t.Errorf("a write through %s: %v", name, err)
 		}
 		if err := put(name, "pods/deleted", true); err != nil {

@@ -60,7 +60,7 @@ func isExpected(msg string, args []any) bool {
 	switch msg {
 	case messageAccept: // the store is closed
 		return with(net.ErrClosed)
-	case messageFollowerDisk, messageLeaderDisk: // the store itself logs a full disk, once (see checkDiskSpace)
+	case messageFollowerDisk, messageLeaderDisk: // the store itself logs a full disk, once (see replenish)
 		return with(syscall.ENOSPC)
 	}
 	return with(raft.ErrLogNotFound) // raft sends a snapshot instead

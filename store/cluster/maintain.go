@@ -48,6 +48,9 @@ func (s *snapshotTrigger) add(entries, bytes int, state func() int64) {
 func (s *Store) applied(entries, bytes int) {
 	s.metrics.applied(entries)
 	s.snapshotTrigger.add(entries, bytes, s.fsm.Size)
+	if s.reserve.count(&s.reserve.applied, bytes) {
+		wake(s.reserve.due)
+	}
 	s.raftLog.StageCommitIndex(s.fsm.Applied())
 }
 
@@ -61,6 +64,7 @@ func (s *Store) takeSnapshots(ctx context.Context) {
 		}
 		// Raft logs the error. The log grows until the next snapshot.
 		_ = s.raft.Snapshot().Error()
+		wake(s.reserve.due)
 	}
 }
 

@@ -74,7 +74,7 @@ func (s *Store) handleStatus(body []byte) ([]byte, error) {
 	return json.Marshal(status{
 		ID: s.id.Node, Leader: string(leader), Address: s.addressOf(leader),
 		Member: s.isMember(raft.ServerID(q.ID)), Applied: s.fsm.Applied(), Witness: s.cfg.Witness,
-		Full: s.checkDiskSpace() != nil, Sync: s.diskLatency.median(), Ledger: s.lineage.ledger.Load(),
+		Full: s.diskFull(), Sync: s.diskLatency.median(), Ledger: s.lineage.ledger.Load(),
 	})
 }
 
@@ -375,7 +375,7 @@ func (s *Store) handOver() {
 // yieldLeadership transfers leadership if this server's disk is full, or much slower than
 // another's.
 func (s *Store) yieldLeadership(all map[raft.ServerID]status) {
-	own := status{Full: s.checkDiskSpace() != nil, Sync: s.diskLatency.median()}
+	own := status{Full: s.diskFull(), Sync: s.diskLatency.median()}
 	for _, server := range s.servers() {
 		st, answers := all[server.ID]
 		if !answers || server.Suffrage != raft.Voter || !betterDisk(own, st) {

@@ -7,13 +7,13 @@ import (
 	"runtime"
 	"slices"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/hashicorp/raft"
 
 	"skiff/store"
 	"skiff/store/fsm"
 	"skiff/store/mvcc"
+	"skiff/store/prealloc"
 	"skiff/store/rpc"
 )
 
@@ -25,8 +25,6 @@ const (
 	maxTxns       = 512
 	maxEntryBytes = 1 << 20
 	queueLength   = 1024
-	// keptRoom is the part of the log that not even deletions use while the disk is full. Raft needs it for elections.
-	keptRoom = 128 << 10
 )
 
 // The states of a proposal.
@@ -41,9 +39,9 @@ type proposal struct {
 	ops     []store.Op
 	command *fsm.Command
 	size    int
-	// reserve is true if the leader's disk is full, and the proposal may use the space that is kept for that. It then gets its
-	// own entry.
-	reserve bool
+	// single is true if the leader's disk is full. The proposal then gets its own entry, and reserve says whether it
+	// comes from a context of store.WithReserve.
+	single, reserve bool
 	// fence is the fence from store.WithFence, nil if there is none.
 	fence func() bool
 	state atomic.Int32
@@ -98,10 +96,10 @@ func (s *Store) Compact(ctx context.Context, revision int64) error {
 // effect, and submit retries with the next leader.
 func (s *Store) submit(ctx context.Context, p *proposal) fsm.Result {
 	for t := (leaderRetry{}); ; {
-		who, err := s.leaderForWrite(ctx)
-		if errors.Is(err, store.ErrNoSpace) && store.MayUseReserve(ctx) {
-			p.reserve, err = true, nil
+		if err := ctx.Err(); err != nil {
+			return fsm.Result{Err: err}
 		}
+		who, err := s.leader(ctx)
 		if err != nil {
 			return fsm.Result{Err: err}
 		}
@@ -111,8 +109,8 @@ func (s *Store) submit(ctx context.Context, p *proposal) fsm.Result {
 			if err := s.waitToRetry(ctx, &t, who); err != nil {
 				return fsm.Result{Err: err}
 			}
-		case errors.Is(res.Err, store.ErrNoSpace) && store.MayUseReserve(ctx) && !p.reserve:
-			p.reserve = true // another server leads, and its disk is full
+		case errors.Is(res.Err, store.ErrNoSpace) && !p.single:
+			p.single, p.reserve = true, store.MayUseReserve(ctx)
 		default:
 			return res
 		}
@@ -143,38 +141,6 @@ func (s *Store) enqueue(ctx context.Context, p *proposal) fsm.Result {
 		}
 		return <-p.result
 	}
-}
-
-// leaderForWrite returns the leader, or an error if writes are not possible now.
-func (s *Store) leaderForWrite(ctx context.Context) (leader, error) {
-	if err := ctx.Err(); err != nil {
-		return leader{}, err
-	}
-	who, err := s.leader(ctx)
-	if err != nil || !who.local {
-		return who, err
-	}
-	return who, s.checkDiskSpace()
-}
-
-// checkDiskSpace returns an error if this server's disk is full.
-func (s *Store) checkDiskSpace() error {
-	err := s.raftLog.CheckSpace()
-	if err == nil {
-		err = s.fsm.CheckWritable()
-	}
-	if refuse := err != nil; s.refusingWrites.CompareAndSwap(!refuse, refuse) {
-		if refuse {
-			s.log.Error("the store refuses writes", "err", err)
-			s.health.wake() // so that another server leads
-		} else {
-			s.log.Info("the store accepts writes again")
-		}
-	}
-	if err != nil {
-		return storageError(err)
-	}
-	return nil
 }
 
 // propose takes transactions from the queue and has them committed, until ctx
@@ -228,7 +194,7 @@ func (s *Store) collect(first *proposal) (batch []*proposal, next *proposal) {
 }
 
 // alone reports whether the proposal gets its own entry.
-func (p *proposal) alone() bool { return p.command != nil || p.reserve }
+func (p *proposal) alone() bool { return p.command != nil || p.single }
 
 // take marks the proposal as taken, so that it cannot be abandoned. It returns false if it already
 // was.
@@ -290,21 +256,7 @@ func (s *Store) proposeEntry(ctx context.Context, who leader, entry []byte, rese
 	if !who.local && who.id != "" {
 		return s.forward(ctx, who, entry, reserve)
 	}
-	if reserve {
-		return s.appendToReserve(entry)
-	}
-	return s.appendEntry(entry)
-}
-
-// appendToReserve appends an entry even if the disk is full, as long as enough room is left in the log. Without any, raft could not
-// elect a leader.
-func (s *Store) appendToReserve(entry []byte) ([]fsm.Result, error) {
-	s.reserveMu.Lock()
-	defer s.reserveMu.Unlock()
-	if err := s.checkDiskSpace(); err != nil && int64(len(entry))+keptRoom > s.raftLog.Room() {
-		return nil, err
-	}
-	return s.appendEntry(entry)
+	return s.appendChecked(entry, reserve)
 }
 
 // appendEntry appends an entry to the log, if this server leads.
@@ -338,7 +290,7 @@ func proposeError(err error) error {
 
 // storageError translates an error of the disk.
 func storageError(err error) error {
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if prealloc.IsFull(err) {
 		return fmt.Errorf("%w: %w", store.ErrNoSpace, err)
 	}
 	return fmt.Errorf("%w: %w", store.ErrUnknownOutcome, err)

@@ -59,12 +59,14 @@ func (s *Store) purge(ctx context.Context) error {
 	if err := s.reconfigure(func(rc *raft.ReloadableConfig) { rc.TrailingLogs = 0 }); err != nil {
 		return err
 	}
-	defer func() {
-		if err := s.reconfigure(func(rc *raft.ReloadableConfig) { rc.TrailingLogs = uint64(s.cfg.TrailingLogs) }); err != nil {
-			s.log.Warn("cannot make raft keep entries for followers again", "err", err)
+	defer s.keepTrailingLogs(s.cfg.TrailingLogs)
+	defer wake(s.reserve.due)
+	snapshot := func() error {
+		if err := s.snapshots.Wipe(); err != nil {
+			return err
 		}
-	}()
-	snapshot := func() error { return s.raft.Snapshot().Error() }
+		return errors.Join(s.raft.Snapshot().Error(), s.snapshots.Wipe())
+	}
 	if err := s.fsm.Rewrite(ctx, snapshot); err != nil {
 		return err
 	}

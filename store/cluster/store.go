@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,11 +31,12 @@ type Store struct {
 	diskLatency diskLatency
 	id          *identity
 
-	lock    *os.File
-	raftLog *raftlog.Log
-	stable  *raftlog.Stable
-	fsm     *fsm.FSM
-	raft    *raft.Raft
+	lock      *os.File
+	raftLog   *raftlog.Log
+	stable    *raftlog.Stable
+	snapshots *snapshots.Store
+	fsm       *fsm.FSM
+	raft      *raft.Raft
 
 	// peers and transport are nil without a Config.Network.
 	peers     *rpc.Transport
@@ -55,12 +57,9 @@ type Store struct {
 	appendsClosed bool
 	// reconfigureMu is held while raft's configuration is changed.
 	reconfigureMu sync.Mutex
-	// purgeMu is held by Purge.
+	// purgeMu is held by Purge, and whenever raft keeps fewer entries than usual behind a snapshot.
 	purgeMu sync.Mutex
-	// refusingWrites is set while the disk is full.
-	refusingWrites atomic.Bool
-	// reserveMu is held while an entry is appended that uses the reserve, so that each finds the room that is left.
-	reserveMu sync.Mutex
+	reserve reserve
 	// removed is set once this server is known to have been removed from the cluster.
 	removed atomic.Bool
 
@@ -82,6 +81,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{cfg: cfg, log: cfg.Logger, metrics: newMetrics(), health: serverHealth{wakeup: make(chan struct{}, 1)}}
+	s.reserve.unit, s.reserve.due = cmp.Or(cfg.JournalSize, raftlog.DefaultJournalSize), make(chan struct{}, 1)
 	ctx, stop := context.WithCancel(context.Background())
 	s.lifetime, s.closing, s.stop = ctx, ctx.Done(), stop
 	if err := s.open(); err != nil {
@@ -93,6 +93,7 @@ func Open(cfg Config) (*Store, error) {
 	} else if l != nil {
 		s.updateLedger(func(*ledger) {})
 	}
+	_ = s.replenish(0) // it logs a full disk, on which the store works all the same
 	s.run(ctx)
 	if s.isSingleServer() && s.isMember(s.self()) { // false if the last other server has removed this one
 		s.checkLeaderNow()
@@ -134,9 +135,11 @@ func (s *Store) open() (err error) {
 	if err != nil {
 		return err
 	}
+	s.snapshots = snaps
 	s.raftLog, err = raftlog.Open(raftlog.Options{
 		Dir:         s.path("raft"),
 		JournalSize: s.cfg.JournalSize,
+		Spares:      spareJournals,
 		OpenFile:    s.cfg.OpenJournal,
 		Volatile:    fsm.Volatile,
 		Synced:      func(took time.Duration) { s.metrics.synced(took); s.diskLatency.add(took) },
@@ -288,6 +291,8 @@ func (s *Store) openState(newest raft.SnapshotMeta) error {
 	if at := s.fsm.Applied(); at > last {
 		s.log.Warn("the store's state file is ahead of the raft log; rebuilding it", "state", at, "log", last)
 		return s.fsm.Discard()
+	} else if at > 0 && at < newest.Index {
+		return s.fsm.Discard() // the snapshot replaces it, and a full disk has no room for both
 	}
 	return nil
 }
@@ -334,6 +339,7 @@ func (s *Store) isSingleServer() bool { return s.raftLog.ServerCount() == 1 }
 func (s *Store) run(ctx context.Context) {
 	s.done.Go(func() { s.watchLeadership(ctx) })
 	s.done.Go(func() { s.takeSnapshots(ctx) })
+	s.done.Go(func() { s.keepReserve(ctx) })
 	s.done.Go(func() { s.compactPeriodically(ctx) })
 	if s.peers != nil {
 		s.peers.Start()

@@ -11,6 +11,7 @@ import (
 
 	"skiff/store"
 	"skiff/store/mvcc"
+	"skiff/store/prealloc"
 )
 
 var (
@@ -82,6 +83,7 @@ func openFile(path string) (*bbolt.DB, error) {
 		FreelistType:    bbolt.FreelistMapType,
 		InitialMmapSize: mmapSize,
 		NoStatistics:    true,
+		OpenFile:        prealloc.OpenFile,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open the state file %s: %w", path, err)

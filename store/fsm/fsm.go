@@ -60,6 +60,7 @@ type FSM struct {
 
 	applied  atomic.Uint64
 	changes  atomic.Uint64
+	sizes    sizes
 	mark     mark
 	markPath string
 
@@ -137,6 +138,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 		f.entries++
 	}
 	f.logBytes += uint64(bytes)
+	f.sizes.logged.Add(int64(bytes))
 	f.state.EndBatch()
 	f.maybeFlush()
 	if f.cfg.Applied != nil {
@@ -192,6 +194,7 @@ func (f *FSM) Servers() (raft.Configuration, uint64, bool) {
 // accumulate, up to a limit.
 func (f *FSM) maybeFlush() {
 	_, bytes := f.backend.pending()
+	f.sizes.active.Store(int64(bytes))
 	if f.entries < f.cfg.FlushEntries && bytes < f.cfg.FlushBytes {
 		return
 	}
@@ -204,6 +207,7 @@ func (f *FSM) maybeFlush() {
 func (f *FSM) beginFlush() {
 	if f.flusher.begin(f.position()) {
 		f.entries = 0
+		f.sizes.frozen.Store(f.sizes.active.Swap(0))
 	}
 }
 
@@ -220,7 +224,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.flusher.waitBeforeRewrite()
 	// If the state file is at least as new as the snapshot, a start need not restore the snapshot.
 	f.beginFlush()
-	return &snapshot{view: v, cluster: f.cfg.Cluster, revision: revision, before: f.cfg.BeforeSnapshot}, nil
+	return &snapshot{view: v, cluster: f.cfg.Cluster, revision: revision, before: f.cfg.BeforeSnapshot, measured: f.sizes.measure()}, nil
 }
 
 // Restore implements raft.FSM. It does not know the snapshot's index, so the state file counts as

@@ -28,6 +28,9 @@ type snapshot struct {
 	cluster  string
 	revision int64
 	before   func() error
+	// measured is called with the size of the snapshot before compression.
+	measured func(bytes int64)
+	bytes    int64
 }
 
 // Persist implements raft.FSMSnapshot.
@@ -39,6 +42,7 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.write(sink); err != nil {
 		return errors.Join(fmt.Errorf("write a snapshot: %w", err), sink.Cancel())
 	}
+	s.measured(s.bytes)
 	return sink.Close()
 }
 
@@ -65,6 +69,7 @@ func (s *snapshot) write(w io.Writer) error {
 			buf = binary.AppendUvarint(buf, uint64(b.Revision))
 			buf = appendString(buf, b.Value)
 		}
+		s.bytes += int64(len(buf))
 		_, err = out.Write(buf)
 		return true
 	})

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skiff/internal/atomicfile"
+	"skiff/store/prealloc"
 )
 
 // journalPrefix is the prefix of the journals' names.
@@ -43,7 +44,7 @@ func (o osFile) Sync() error {
 // openFile opens path, and creates it with the given size if it does not exist. The space is
 // allocated in advance, so that writes do not fail on a full disk.
 func openFile(path string, size int64) (File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := prealloc.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -29,6 +28,8 @@ type Options struct {
 	Dir string
 	// JournalSize is the size of a journal in bytes, 0 for DefaultJournalSize.
 	JournalSize int64
+	// Spares is the number of empty journals that Reserve provides.
+	Spares int
 	// Volatile reports whether a power cut may lose a command.
 	Volatile func(data []byte) bool
 	// Synced is called with the duration of each fdatasync in the write path.
@@ -42,7 +43,6 @@ type Options struct {
 type Log struct {
 	opts        Options
 	serverCount atomic.Int32
-	full        atomic.Bool
 	// committed is the last entry known to be committed, 0 for none.
 	committed atomic.Uint64
 
@@ -50,8 +50,8 @@ type Log struct {
 	// journals hold the entries, oldest first. The last journal is written to, and only that one
 	// may be empty.
 	journals []*journal
-	// spare is the next journal, nil if there is none yet.
-	spare *journal
+	// spares are the next journals, in order.
+	spares []*journal
 	// generation is the latest generation of a journal.
 	generation uint64
 	// first and last are the bounds of the log, 0 if it is empty.
@@ -125,8 +125,8 @@ func (l *Log) openJournals() error {
 		}
 	}
 	for _, j := range empty {
-		if l.spare == nil && j.size == l.opts.JournalSize && j.generation > 0 {
-			l.spare = j
+		if l.wantsSpare(j) && j.generation > 0 {
+			l.spares = append(l.spares, j)
 		} else if err := l.remove(j); err != nil {
 			return err
 		}
@@ -153,34 +153,6 @@ func (l *Log) openJournal(path string, size int64) (*journal, error) {
 // active returns the journal that entries are appended to.
 func (l *Log) active() *journal { return l.journals[len(l.journals)-1] }
 
-// ensureSpare creates a spare journal of at least size bytes, unless there is one.
-func (l *Log) ensureSpare(size int64) error {
-	if l.spare != nil && l.spare.size >= size {
-		return nil
-	}
-	taken := func(path string) bool {
-		used := func(j *journal) bool { return j.path == path }
-		return slices.ContainsFunc(l.journals, used) || l.spare != nil && used(l.spare)
-	}
-	path := ""
-	for n := 0; path == "" || taken(path); n++ {
-		path = filepath.Join(l.opts.Dir, fmt.Sprint(journalPrefix, n))
-	}
-	j, err := l.openJournal(path, max(size, l.opts.JournalSize))
-	if err != nil {
-		l.full.Store(true)
-		return err
-	}
-	small := l.spare
-	l.spare = nil
-	if err := errors.Join(l.reset(j), l.remove(small)); err != nil {
-		return err
-	}
-	l.spare = j
-	l.full.Store(false)
-	return nil
-}
-
 // reset empties a journal and assigns it a new generation.
 func (l *Log) reset(j *journal) error {
 	l.generation++
@@ -195,9 +167,9 @@ func (l *Log) rotate(size int64) error {
 	if err := l.ensureSpare(size); err != nil {
 		return err
 	}
-	next := l.spare
+	next := l.spares[0]
 	if len(l.journals) == 0 {
-		l.journals, l.spare = append(l.journals, next), nil
+		l.journals, l.spares = append(l.journals, next), l.spares[1:]
 		return nil
 	}
 	old := l.active()
@@ -209,7 +181,7 @@ func (l *Log) rotate(size int64) error {
 			return err
 		}
 	}
-	l.spare = nil
+	l.spares = l.spares[1:]
 	if !old.empty() {
 		l.journals = append(l.journals, next)
 		return nil
@@ -218,23 +190,8 @@ func (l *Log) rotate(size int64) error {
 	return l.recycle(old)
 }
 
-// recycle makes a journal whose entries are no longer needed the spare one, or removes it.
-func (l *Log) recycle(j *journal) error {
-	if l.spare != nil || j.size != l.opts.JournalSize || j.retired {
-		return l.remove(j)
-	}
-	if err := l.reset(j); err != nil {
-		return err
-	}
-	l.spare = j
-	return nil
-}
-
 // remove removes a journal's file. It is harmless if a power cut restores the file.
 func (l *Log) remove(j *journal) error {
-	if j == nil {
-		return nil
-	}
 	if err := errors.Join(j.file.Close(), os.Remove(j.path)); err != nil {
 		return fmt.Errorf("remove a raft journal: %w", err)
 	}
@@ -349,16 +306,7 @@ func (l *Log) store(logs []*raft.Log) error {
 			return err
 		}
 	}
-	l.preallocate()
 	return nil
-}
-
-// preallocate creates the next journal before this one is full. If the disk is full, there is still
-// space for the entries in flight when CheckSpace starts to fail.
-func (l *Log) preallocate() {
-	if a := l.active(); l.spare == nil && a.end > a.size/4*3 && !l.full.Load() {
-		_ = l.ensureSpare(0) // retried when the journal is full, and by CheckSpace
-	}
 }
 
 // mustSync reports whether logs must survive a power cut.
@@ -410,38 +358,6 @@ func (l *Log) fail(err error) error {
 	return l.broken
 }
 
-// CheckSpace returns an error if the disk is still full.
-func (l *Log) CheckSpace() error {
-	if !l.full.Load() {
-		return nil
-	}
-	if !l.mu.TryLock() {
-		return syscall.ENOSPC
-	}
-	defer l.mu.Unlock()
-	if err := l.usable(); err != nil {
-		return err
-	}
-	return l.ensureSpare(0)
-}
-
-// Room returns the size of the largest entry that still fits without more disk space, in bytes.
-func (l *Log) Room() int64 {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	if l.usable() != nil {
-		return 0
-	}
-	room := int64(0)
-	if a := l.active(); !a.retired {
-		room = a.size - a.end
-	}
-	if l.spare != nil {
-		room = max(room, l.spare.size-headerSize)
-	}
-	return room
-}
-
 // DeleteRange implements raft.LogStore. The bounds are inclusive, and one of them is a bound of the
 // log.
 func (l *Log) DeleteRange(minIndex, maxIndex uint64) error {
@@ -482,8 +398,8 @@ func (l *Log) deleteSuffix(index uint64) error {
 			break
 		}
 		l.journals = l.journals[:len(l.journals)-1]
-		if l.spare == nil && a.size == l.opts.JournalSize && !a.retired {
-			l.spare = a
+		if l.wantsSpare(a) {
+			l.spares = append(l.spares, a)
 		} else if err := l.remove(a); err != nil {
 			return err
 		}
@@ -527,11 +443,8 @@ func (l *Log) Close() error {
 
 func (l *Log) closeFiles() error {
 	var errs []error
-	for _, j := range l.journals {
+	for _, j := range slices.Concat(l.journals, l.spares) {
 		errs = append(errs, j.file.Close())
-	}
-	if l.spare != nil {
-		errs = append(errs, l.spare.file.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -8,10 +8,12 @@ func (l *Log) StopRecycling() error {
 	if err := l.usable(); err != nil {
 		return err
 	}
-	spare := l.spare
-	l.spare = nil
-	if err := l.remove(spare); err != nil {
-		return err
+	for len(l.spares) > 0 {
+		spare := l.spares[0]
+		l.spares = l.spares[1:]
+		if err := l.remove(spare); err != nil {
+			return err
+		}
 	}
 	if err := l.ensureSpare(0); err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 
 	"github.com/hashicorp/raft"
 
@@ -19,15 +18,12 @@ func (s *Store) Create(v raft.SnapshotVersion, index, term uint64, configuration
 	if v != raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("create a snapshot: version %d is not supported", v)
 	}
-	f, err := os.CreateTemp(s.dir, "*"+unfinished)
+	f, err := s.openSpare()
 	if err != nil {
 		return nil, fmt.Errorf("create a snapshot: %w", err)
 	}
-	if _, err := f.Seek(headerSize, io.SeekStart); err != nil {
-		return nil, errors.Join(fmt.Errorf("create a snapshot: %w", err), f.Close())
-	}
 	return &sink{
-		store: s, file: f, path: f.Name(), out: bufio.NewWriterSize(f, 64<<10),
+		store: s, file: f, path: f.Name(), out: bufio.NewWriterSize(io.NewOffsetWriter(f, headerSize), 64<<10),
 		meta: raft.SnapshotMeta{
 			// The leading zeros make the names sort by age.
 			ID:      fmt.Sprintf("%020d-%020d", term, index),
@@ -74,14 +70,17 @@ func (s *sink) Close() error {
 	if err == nil && newest > name {
 		err = fmt.Errorf("there is a newer snapshot, %s", newest)
 	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("write a snapshot: %w", err), os.Remove(s.path))
+	if err == nil {
+		err = s.store.publish(s.path, name)
 	}
-	if err := os.Rename(s.path, filepath.Join(s.store.dir, name)); err != nil {
-		return fmt.Errorf("write a snapshot: %w", err)
+	if err != nil {
+		return errors.Join(fmt.Errorf("write a snapshot: %w", err), s.store.giveBack(s.path))
 	}
 	if err := atomicfile.SyncDir(s.store.dir); err != nil {
 		return fmt.Errorf("write a snapshot: %w", err)
+	}
+	if newest != name {
+		s.store.recycle(newest)
 	}
 	if err := s.store.remove(func(other string) bool { return other < name }); err != nil {
 		return fmt.Errorf("remove old snapshots: %w", err)
@@ -113,5 +112,7 @@ func (s *sink) Cancel() error {
 	}
 	s.done = true
 	_ = s.file.Close() // may be closed already
-	return os.Remove(s.path)
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	return s.store.giveBack(s.path)
 }

@@ -14,6 +14,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -38,7 +39,16 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Store is a raft.SnapshotStore.
 type Store struct {
 	dir string
-	mu  sync.Mutex
+
+	mu sync.Mutex
+	// reserved is set once Reserve was called.
+	reserved bool
+	// writing is the name of the spare file that a snapshot is being written to, "" for none.
+	writing string
+	// recycled is the name that the first spare file had as a snapshot. It may still have readers.
+	recycled string
+	// readers counts the open readers of snapshots, by name.
+	readers map[string]int
 }
 
 var _ raft.SnapshotStore = (*Store)(nil)
@@ -51,12 +61,14 @@ func Open(dir string) (*Store, error) {
 	}
 	left, err := filepath.Glob(filepath.Join(dir, "*"+unfinished))
 	for _, path := range left {
-		err = errors.Join(err, os.Remove(path))
+		if !slices.Contains(spareNames, filepath.Base(path)) {
+			err = errors.Join(err, os.Remove(path))
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("remove unfinished snapshots: %w", err)
 	}
-	s := &Store{dir: dir}
+	s := &Store{dir: dir, readers: map[string]int{}}
 	newest, err := s.newest()
 	if err != nil {
 		return nil, err
@@ -120,10 +132,32 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.open(id + extension)
+	name := id + extension
+	meta, f, err := s.open(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	s.readers[name]++
+	return meta, reader{io.LimitReader(f, meta.Size), sync.OnceValue(func() error {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.readers[name]--; s.readers[name] == 0 {
+			delete(s.readers, name)
+		}
+		return f.Close()
+	})}, nil
 }
 
-func (s *Store) open(name string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+// reader reads a snapshot.
+type reader struct {
+	io.Reader
+	close func() error
+}
+
+// Close implements io.Closer.
+func (r reader) Close() error { return r.close() }
+
+func (s *Store) open(name string) (*raft.SnapshotMeta, *os.File, error) {
 	path := filepath.Join(s.dir, name)
 	f, err := os.Open(path)
 	if err != nil {
@@ -164,7 +198,7 @@ func readHeader(f *os.File) (*raft.SnapshotMeta, error) {
 	if err != nil {
 		return nil, err
 	}
-	if info.Size() != headerSize+meta.Size {
+	if info.Size() < headerSize+meta.Size { // a file that was reused can be longer
 		return nil, fmt.Errorf("it has %d bytes, not %d", info.Size(), headerSize+meta.Size)
 	}
 	return meta, nil

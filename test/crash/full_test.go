@@ -2,10 +2,13 @@ package crash
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -16,67 +19,141 @@ import (
 	"skiff/store/raftlog"
 )
 
-// TestFullDisk fills the store's disk: writes are rejected with an error that says so, reads
-// continue, and no acknowledged write is lost. When there is space again, writes continue without a
-// restart.
+// TestFullDisk fills the store's disk, and takes each block and inode that becomes free. Objects can still be changed
+// without end, and deleted; a namespace that adds too many is refused with an error that says so, and others are not.
+// No acknowledged write is lost. When there is space again, all writes continue without a restart.
 func TestFullDisk(t *testing.T) {
-	t.Run("state first", func(t *testing.T) { testFullDisk(t, 256<<10, 100) })
-	t.Run("log first", func(t *testing.T) { testFullDisk(t, 64<<20, 1<<30) })
+	t.Run("early flushes", func(t *testing.T) { testFullDisk(t, "tmpfs", 256<<10, 100) })
+	t.Run("late flushes", func(t *testing.T) { testFullDisk(t, "tmpfs", 64<<20, 1<<30) })
+	for _, kind := range []string{"ext4", "xfs", "btrfs"} {
+		t.Run(kind, func(t *testing.T) { testFullDisk(t, kind, 256<<10, 0) })
+	}
 }
 
-func testFullDisk(t *testing.T, flushBytes, snapshotEntries int) {
-	dir := t.TempDir()
-	if err := syscall.Mount("skiff-full", dir, "tmpfs", 0, "size=16m"); err != nil {
-		t.Skipf("cannot mount a small tmpfs (needs root): %v", err)
+// smallDisk mounts a new file system of a kind, and returns its directory.
+func smallDisk(t *testing.T, kind string) string {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to mount")
 	}
-	t.Cleanup(func() { _ = syscall.Unmount(dir, 0) })
+	dir, image := t.TempDir(), filepath.Join(t.TempDir(), "disk")
+	script := fmt.Sprintf("mount -t tmpfs -o size=48m,nr_inodes=200 skiff-full %s", dir)
+	if kind != "tmpfs" {
+		if _, err := exec.LookPath("mkfs." + kind); err != nil {
+			t.Skipf("needs mkfs.%s: run scripts/deps", kind)
+		}
+		script = fmt.Sprintf("truncate -s 320M %s && mkfs.%s -q %[1]s && mount -o loop %[1]s %[3]s", image, kind, dir)
+	}
+	if out, err := exec.Command("sh", "-c", script).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+	return dir
+}
+
+func testFullDisk(t *testing.T, kind string, flushBytes, snapshotEntries int) {
+	dir := smallDisk(t, kind)
 	cfg := cluster.Config{
 		Dir:         filepath.Join(dir, "store"),
 		Logger:      slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
-		JournalSize: 1 << 20, FlushBytes: flushBytes, SnapshotEntries: snapshotEntries, TrailingLogs: 10,
+		JournalSize: 1 << 20, FlushBytes: flushBytes, SnapshotEntries: snapshotEntries,
 	}
 	s, err := cluster.Open(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	acked := map[string]int64{}
-	for round := range 3 {
-		refused := fillDisk(t, s, filepath.Join(dir, "ballast"), round, acked)
+	put := func(ctx context.Context, key string, size int) error {
+		value := make([]byte, size)
+		rand.Read(value)
+		revs, err := s.Txn(ctx, store.Op{Key: key, Value: value, Expect: store.AnyRevision})
+		if err == nil {
+			acked[key] = revs[0]
+		}
+		return err
+	}
+	must := func(what string, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+	}
+	for round := range 2 {
+		must("a write before the disk is full", put(t.Context(), "leases/bystander/busy", 40<<10))
+		hog := filepath.Join(dir, "hog")
+		must("the hog's directory", os.Mkdir(hog, 0o700))
+		for i := range 200 { // more than all journals hold
+			if i%20 == 0 || kind == "tmpfs" { // an allocation that fails takes long on Btrfs
+				takeAll(hog)
+			}
+			must(fmt.Sprint("change ", i), put(t.Context(), "leases/bystander/busy", 40<<10))
+		}
+		var refused error
+		for i := 0; refused == nil && i < 100; i++ {
+			refused = put(t.Context(), fmt.Sprintf("pods/mallory/%d-%d", round, i), 10<<10)
+		}
 		if !errors.Is(refused, store.ErrNoSpace) {
-			t.Fatalf("round %d: write to a full disk: %v, want %v", round, refused, store.ErrNoSpace)
+			t.Fatalf("round %d: adding to a full disk: %v, want %v", round, refused, store.ErrNoSpace)
 		}
+		must("another namespace", put(t.Context(), fmt.Sprint("pods/bystander/", round), 10<<10))
+		doomed := fmt.Sprintf("pods/mallory/%d-0", round)
+		must("a mark for deletion", put(store.WithReserve(t.Context()), doomed, 10<<10+100))
+		_, err := s.Txn(store.WithReserve(t.Context()), store.Op{Key: doomed, Expect: store.AnyRevision})
+		must("a deletion", err)
+		delete(acked, doomed)
 		checkAcked(t, s, acked)
-		if err := os.Remove(filepath.Join(dir, "ballast")); err != nil {
-			t.Fatal(err)
-		}
+		must("free the disk", os.RemoveAll(hog))
 		waitWritable(t, s)
 	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if s, err = cluster.Open(cfg); err != nil {
-		t.Fatal(err)
-	}
+	must("close", s.Close())
+	s, err = cluster.Open(cfg)
+	must("open", err)
 	checkAcked(t, s, acked)
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
+	must("close", s.Close())
+}
+
+// takeAll allocates the free blocks of the disk with dir, and some of its free inodes.
+func takeAll(dir string) {
+	if f, err := os.OpenFile(filepath.Join(dir, "blocks"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600); err == nil {
+		for size := int64(64 << 20); size >= 4096; {
+			if end, _ := f.Seek(0, io.SeekEnd); syscall.Fallocate(int(f.Fd()), 0, end, size) != nil {
+				size /= 4
+			}
+		}
+		_ = f.Close()
+	}
+	for i := 0; i < 200 && os.WriteFile(filepath.Join(dir, rand.Text()), nil, 0o600) == nil; {
+		i++
 	}
 }
 
-// fillDisk uses all space, and writes until the store rejects a write.
-func fillDisk(t *testing.T, s store.Store, ballast string, round int, acked map[string]int64) error {
-	t.Helper()
-	takeSpace(t, ballast)
-	value := make([]byte, 20<<10)
-	for i := range 2000 {
-		key := fmt.Sprintf("pods/%d/%d", round, i%30)
-		revs, err := s.Txn(t.Context(), store.Op{Key: key, Value: value, Expect: store.AnyRevision})
-		if err != nil {
-			return err
-		}
-		acked[key] = revs[0]
+// TestFilledByObjects adds objects until the disk is full. All of them can be deleted, and then there is room again.
+func TestFilledByObjects(t *testing.T) {
+	s, err := cluster.Open(cluster.Config{Dir: filepath.Join(smallDisk(t, "tmpfs"), "store"), JournalSize: 1 << 20, FlushBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
 	}
-	return nil
+	defer s.Close() //nolint:errcheck // the disk is thrown away
+	value, count := make([]byte, 100<<10), 0
+	for ; err == nil; count++ {
+		rand.Read(value)
+		_, err = s.Txn(t.Context(), store.Op{Key: fmt.Sprint("configmaps/mallory/", count), Value: value})
+	}
+	if !errors.Is(err, store.ErrNoSpace) {
+		t.Fatal(err)
+	}
+	if _, err := s.Txn(t.Context(), store.Op{Key: "configmaps/bystander/small", Value: value[:1000]}); err != nil {
+		t.Errorf("another namespace: %v", err)
+	}
+	for i := range count - 1 {
+		key := fmt.Sprint("configmaps/mallory/", i)
+		for _, value := range [][]byte{append(value, "deletionTimestamp"...), nil} {
+			if _, err := s.Txn(store.WithReserve(t.Context()), store.Op{Key: key, Value: value, Expect: store.AnyRevision}); err != nil {
+				t.Fatalf("delete %s of %d: %v", key, count, err)
+			}
+		}
+	}
+	waitWritable(t, s)
 }
 
 func takeSpace(t *testing.T, ballast string) {
@@ -104,14 +181,14 @@ func checkAcked(t *testing.T, s store.Store, acked map[string]int64) {
 	}
 }
 
-// waitWritable checks that the store accepts a write again. It may reject writes for as long as an
+// waitWritable checks that the store accepts a large write again. It may reject writes for as long as an
 // election can take.
 func waitWritable(t *testing.T, s store.Store) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	for {
-		_, err := s.Txn(ctx, store.Op{Key: "pods/after", Value: []byte("1"), Expect: store.AnyRevision})
+		_, err := s.Txn(ctx, store.Op{Key: "pods/after", Value: make([]byte, 200<<10), Expect: store.AnyRevision})
 		if err == nil {
 			return
 		}

@@ -96,6 +96,8 @@ func podUpdates() []registry.Subresource {
 			PrepareUpdate:  registry.PrepareUpdate(preparePodStatus),
 			ValidateUpdate: registry.ValidateUpdate(validatePodStatus),
 			Warnings:       podStatusWarnings,
+			// The node keeps the files of an evicted pod until its end is recorded.
+			Frees: func(obj registry.Object) bool { return obj.(*corev1.Pod).Status.Phase == corev1.PodFailed },
 		}},
 		{Name: "ephemeralcontainers", Update: &registry.Strategy{
 			WritableFields: []string{"spec.ephemeralContainers"},
