@@ -106,6 +106,7 @@ func (d *Daemon) start(ctx context.Context) error {
 		return err
 	}
 	registerOverlaySnapshotter()
+	registerImageView()
 	registerDiffer(differWalking, nil)
 	registerDiffer(differPull, d.cfg.checkFree)
 	registerShimServer()

@@ -85,6 +85,9 @@ func (r *runtimeService) ListPodSandbox(ctx context.Context, req *runtimeapi.Lis
 }
 
 func (r *runtimeService) CreateContainer(ctx context.Context, req *runtimeapi.CreateContainerRequest) (*runtimeapi.CreateContainerResponse, error) {
+	if err := r.d.checkImageSubPaths(namespaces.WithNamespace(ctx, namespace), req.Config.GetMounts()); err != nil {
+		return nil, errgrpc.ToGRPC(err)
+	}
 	resp, err := call(ctx, &runtimeapi.CreateContainerRequest{
 		PodSandboxId: req.PodSandboxId, Config: req.Config, SandboxConfig: sanitizeSandbox(req.SandboxConfig),
 	}, r.d.services.cri.CreateContainer)

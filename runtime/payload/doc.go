@@ -6,7 +6,7 @@
 //	kubectl                         runs as `skiff kubectl`, and as Helm
 //	pause                           the program in the pause image
 //
-// scripts/payload builds them from the versions in go.mod, runc with the patch in runc/, and writes them to
+// scripts/payload builds them from the versions in go.mod, runc with the patches in runc/, and writes them to
 // files/<GOARCH>/, which is not under version control. Without these files the package still compiles, but Available and
 // Stage return ErrMissing.
 //

@@ -29,8 +29,10 @@ type Image struct {
 	// Env has variables in addition to PATH, as NAME=VALUE.
 	Env []string
 	// User is the user of the container, root by default.
-	User  string
-	Files []File
+	User string
+	// Volumes are the paths that the image declares as VOLUME.
+	Volumes []string
+	Files   []File
 }
 
 // File is an entry in the image's only layer.
@@ -42,6 +44,8 @@ type File struct {
 	Data []byte
 	// Link is the target of a symbolic link.
 	Link string
+	// Special, if not 0, is tar.TypeFifo, or tar.TypeChar for the device /dev/null.
+	Special byte
 }
 
 // Archive returns the image as an archive.
@@ -86,6 +90,13 @@ func (i Image) config(layer []byte) map[string]any {
 	if i.Cmd != nil {
 		settings["Cmd"] = i.Cmd
 	}
+	if i.Volumes != nil {
+		volumes := map[string]struct{}{}
+		for _, path := range i.Volumes {
+			volumes[path] = struct{}{}
+		}
+		settings["Volumes"] = volumes
+	}
 	if i.User != "" {
 		settings["User"] = i.User
 	}
@@ -117,6 +128,8 @@ func (f File) header() *tar.Header {
 	switch {
 	case strings.HasSuffix(f.Name, "/"):
 		h.Typeflag = tar.TypeDir
+	case f.Special != 0:
+		h.Typeflag, h.Devmajor, h.Devminor = f.Special, 1, 3
 	case f.Link != "":
 		h.Typeflag, h.Linkname = tar.TypeSymlink, f.Link
 	}

@@ -81,7 +81,7 @@ type rule struct {
 // leaves are packages that do not depend on any component of Skiff. All packages may import them.
 var leaves = []string{
 	"internal/atomicfile", "internal/configfile", "internal/confine", "internal/connlimit", "internal/conntrack", "internal/crosssite", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/grant", "internal/helmchart", "internal/hostnet", "internal/identity", "internal/imageshare", "internal/informers", "internal/ingressconfig", "internal/initsystem", "internal/linger", "internal/memory",
-	"internal/metric", "internal/mounts", "internal/nearest", "internal/netnstest", "internal/networkpolicy", "internal/ociruntime", "internal/order", "internal/printable", "internal/process", "internal/prune", "internal/quantity", "internal/resourcemetrics", "internal/rmtree", "internal/runstate", "internal/safepath", "internal/seconds", "internal/tlsconfig", "internal/userlimit", "internal/version", "internal/volumeapi", "internal/volumes", "internal/wallclock", "internal/wellknown", "scripts",
+	"internal/metric", "internal/mounts", "internal/nearest", "internal/netnstest", "internal/networkpolicy", "internal/ociruntime", "internal/order", "internal/podfile", "internal/printable", "internal/process", "internal/prune", "internal/quantity", "internal/resourcemetrics", "internal/rmtree", "internal/runstate", "internal/safepath", "internal/seconds", "internal/tlsconfig", "internal/userlimit", "internal/version", "internal/volumeapi", "internal/volumes", "internal/wallclock", "internal/wellknown", "scripts",
 	"internal/release", "internal/upgrade",
 }
 

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"skiff/internal/podfile"
 	"skiff/internal/userlimit"
 
 	"github.com/fsnotify/fsnotify"
@@ -121,7 +122,7 @@ func countLines(name string) (int64, error) {
 
 // open opens a log file and decompresses it if needed.
 func open(name string) (io.ReadCloser, error) {
-	f, err := os.Open(name)
+	f, err := podfile.Open(name)
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
@@ -245,7 +246,7 @@ func (f *follower) run(ctx context.Context) error {
 	closing := false
 	for {
 		if file == nil {
-			if file, err = os.Open(f.path); err == nil {
+			if file, err = podfile.Open(f.path); err == nil {
 				reader = bufio.NewReader(file)
 			} else if !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("open log: %w", err)

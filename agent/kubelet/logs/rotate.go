@@ -17,6 +17,8 @@ import (
 
 	"golang.org/x/time/rate"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
+
+	"skiff/internal/podfile"
 )
 
 const (
@@ -202,7 +204,7 @@ func (r *Rotator) compressOld(ctx context.Context, age time.Duration) {
 }
 
 func compress(name string) error {
-	in, err := os.Open(name)
+	in, err := podfile.Open(name)
 	if err != nil {
 		return err
 	}

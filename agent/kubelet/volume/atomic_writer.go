@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"skiff/internal/podfile"
 	"skiff/internal/rmtree"
 )
 
@@ -82,7 +83,7 @@ func same(dir string, files map[string]file) bool {
 		if !ok {
 			return errDiffers
 		}
-		have, err := os.ReadFile(path)
+		have, err := podfile.Read(dir, name, int64(len(want.data)))
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/podfile"
 )
 
 // subPathsDir is the directory in a pod's directory where subPaths are mounted.
@@ -82,11 +83,10 @@ func (m *Manager) bind(fd int, target string) error {
 		if err := os.MkdirAll(filepath.Dir(target), 0o750); err != nil {
 			return err
 		}
-		f, err := os.OpenFile(target, os.O_CREATE|os.O_WRONLY, 0o640)
-		if err != nil {
+		// What is left here may be a mount of any file of the pod, so it is not opened.
+		if err := unix.Mknod(target, unix.S_IFREG|0o640, 0); err != nil && !errors.Is(err, unix.EEXIST) {
 			return err
 		}
-		f.Close()
 	}
 	return m.cfg.Mounter.Mount("/proc/self/fd/"+strconv.Itoa(fd), target, "", unix.MS_BIND|unix.MS_REC, "")
 }
@@ -131,22 +131,7 @@ func openBeneath(root, sub string, user *owner) (int, error) {
 	if !errors.Is(err, unix.ENOSYS) {
 		return fd, err
 	}
-	return openBeneathOld(root, sub)
-}
-
-// openBeneathOld is openBeneath for kernels before 5.6, which lack openat2.
-func openBeneathOld(root, sub string) (int, error) {
-	r, err := os.OpenRoot(root)
-	if err != nil {
-		return -1, err
-	}
-	defer r.Close()
-	f, err := r.OpenFile(sub, os.O_RDONLY|unix.O_NONBLOCK, 0)
-	if err != nil {
-		return -1, err
-	}
-	defer f.Close()
-	return unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	return podfile.LocateSlowly(root, sub)
 }
 
 // makeWithin creates a directory below root, with root's mode. If necessary, user creates it.

@@ -44,6 +44,8 @@ type Config struct {
 	// DiskSize is the size of a separate file system for the data directory, in bytes; 0 means that
 	// the data directory is on the machine's own.
 	DiskSize int64
+	// FileSystem is the type of that file system, which is then on a loop device; "" means tmpfs.
+	FileSystem string
 	// Gateway is the gateway of the default route. It must be the Addr of a host on the Network, which
 	// is then the gateway for all families. The default is that of the Network, which only has one if
 	// it is behind another.
@@ -113,7 +115,7 @@ func New(t testing.TB, cfg Config) *Host {
 		t.Fatal(err)
 	}
 	if cfg.DiskSize > 0 {
-		if err := p.mountDataDir(cfg.DiskSize); err != nil {
+		if err := p.mountDataDir(cfg.DiskSize, cfg.FileSystem); err != nil {
 			t.Fatal(err)
 		}
 	}

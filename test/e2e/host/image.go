@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -27,15 +28,22 @@ func (h *Host) ImportBox(tags ...string) {
 // WriteArchive writes the archive of BoxImage, with the given image name, to a directory.
 func WriteArchive(t testing.TB, dir, name string) string {
 	t.Helper()
+	return WriteVariant(t, dir, image.Image{Name: name})
+}
+
+// WriteVariant is like WriteArchive for an image with other settings. Its files replace those of BoxImage with the same names.
+func WriteVariant(t testing.TB, dir string, variant image.Image) string {
+	t.Helper()
 	files, err := boxFiles()
 	if err != nil {
 		t.Fatal(err)
 	}
-	archive, err := image.Image{Name: name, Arch: runtime.GOARCH, Cmd: []string{"sh"}, Files: files}.Archive()
+	variant.Arch, variant.Cmd, variant.Files = runtime.GOARCH, []string{"sh"}, slices.Concat(files, variant.Files)
+	archive, err := variant.Archive()
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(dir, strings.NewReplacer("/", "-", ":", "-").Replace(name)+".tar")
+	path := filepath.Join(dir, strings.NewReplacer("/", "-", ":", "-").Replace(variant.Name)+".tar")
 	if err := os.WriteFile(path, archive, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -144,10 +144,17 @@ func (p *place) setResolvConf(text string) (err error) {
 	return err
 }
 
-// mountDataDir mounts a small file system in memory on the data directory.
-func (p *place) mountDataDir(size int64) error {
+// mountDataDir mounts a small file system on the data directory. If kind is "", it is in memory.
+func (p *place) mountDataDir(size int64, kind string) error {
 	if err := os.Mkdir(p.dataDir(), 0o700); err != nil {
 		return err
+	}
+	if kind != "" {
+		const script = `truncate -s "$1" "$3.img" && "mkfs.$2" -q "$3.img" && mount -o loop "$3.img" "$3" && chmod 700 "$3"`
+		if out, err := exec.Command("sh", "-c", script, "sh", fmt.Sprint(size), kind, p.dataDir()).CombinedOutput(); err != nil {
+			return fmt.Errorf("mount a disk for %s: %w\n%s", p.dataDir(), err, out)
+		}
+		return nil
 	}
 	if err := unix.Mount("skiff-test", p.dataDir(), "tmpfs", 0, fmt.Sprintf("size=%d,mode=700", size)); err != nil {
 		return fmt.Errorf("mount a disk for %s: %w", p.dataDir(), err)

@@ -14,6 +14,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/podfile"
 )
 
 // maxDepth limits the levels of directories, because two files are open for each of them.
@@ -138,15 +140,14 @@ func (c *copier) file(from, to *os.File, name string, st *unix.Stat_t) error {
 	if first := c.links[key]; first != nil {
 		return unix.Linkat(int(first.Fd()), "", int(to.Fd()), name, unix.AT_EMPTY_PATH)
 	}
-	// The file may have been replaced by a named pipe, which must not block.
-	source, err := openAt(int(from.Fd()), name, unix.O_RDONLY|unix.O_NONBLOCK, 0)
+	source, err := podfile.OpenEntry(from, name)
+	if errors.Is(err, podfile.ErrIrregular) {
+		return nil // a pod has just replaced it
+	}
 	if err != nil {
 		return err
 	}
 	defer source.Close()
-	if info, err := source.Stat(); err != nil || !info.Mode().IsRegular() {
-		return err
-	}
 	target, err := openAt(int(to.Fd()), name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, 0o600)
 	if err != nil {
 		return err

@@ -35,7 +35,11 @@ func TestRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := func(dir, name string, _ int64) ([]byte, error) {
-		f, err := openBelowOld(dir, name)
+		fd, err := LocateSlowly(dir, name)
+		if err != nil {
+			return nil, err
+		}
+		f, err := reopen(fd, name, false)
 		if err != nil {
 			return nil, err
 		}
