@@ -7,10 +7,12 @@ import (
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/eviction"
 	"skiff/agent/kubelet/image"
+	"skiff/agent/kubelet/localvolume"
 	"skiff/agent/kubelet/stats"
 )
 
@@ -29,10 +31,20 @@ func (k *Kubelet) makeEviction() {
 		machine.MaxPIDs = stats.MaxThreads
 	}
 	k.eviction = eviction.New(opts.Eviction, eviction.Deps{
-		Pods: k.pods, Images: k.imageCollector, Node: machine, Changed: k.nodeStatus.syncSoon, Event: warn, Checked: k.api.recordUsage, Log: k.log,
+		Pods: k.pods, Volumes: localVolumes{k}, Images: k.imageCollector, Node: machine, Changed: k.nodeStatus.syncSoon, Event: warn, Checked: k.api.recordUsage, Log: k.log,
 	})
 	k.nodeStatus.pressure = k.eviction.Conditions
 }
+
+// localVolumes implements eviction.Volumes.
+type localVolumes struct{ k *Kubelet }
+
+func (l localVolumes) Measure(ctx context.Context) []localvolume.Usage {
+	return l.k.localVolumes.Measure(ctx, func(dir string) bool { return eviction.SameDisk(l.k.cfg.DataDir, dir) })
+}
+
+func (l localVolumes) Users(path string) []types.UID { return l.k.volumes.Users(path) }
+func (l localVolumes) Hold(v localvolume.Usage)      { l.k.localVolumes.Hold(v) }
 
 // runtimeDirs returns directories on the file systems with the images and the containers' writable layers.
 func (k *Kubelet) runtimeDirs(ctx context.Context) (images, containers string, err error) {

@@ -1,12 +1,15 @@
 package containerd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
+	apievents "github.com/containerd/containerd/api/events"
+	"github.com/containerd/containerd/v2/core/events"
 	"golang.org/x/sys/unix"
 )
 
@@ -22,12 +25,16 @@ const (
 	// spacePerStop.
 	stopSpace    = 1 << 20
 	spacePerStop = 32 << 10
+	// reservedInodes is the number of empty files that are removed when a pod has used all inodes, inodesPerStop at a time.
+	reservedInodes = 16
+	inodesPerStop  = 2
 )
 
 func (l Layout) reservedSpaceFile() string { return filepath.Join(l.Root, "room") }
 
 // freeDiskSpace releases the reserved space.
 func (l Layout) freeDiskSpace() error {
+	l.adjustInodes(reservedInodes)
 	if err := os.Remove(l.reservedSpaceFile()); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -37,11 +44,15 @@ func (l Layout) freeDiskSpace() error {
 // freeSpaceToStop releases some of the reserved space if the disk is full. When there is space again, it is
 // reserved again.
 func (l Layout) freeSpaceToStop() error {
+	l.adjustInodes(inodesPerStop)
 	var disk unix.Statfs_t
 	if err := unix.Statfs(l.Root, &disk); err != nil {
 		return fmt.Errorf("free disk space of %s: %w", l.Root, err)
 	}
 	reserved, err := os.Stat(l.reservedSpaceFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // the daemon is starting, or the disk was full then
+	}
 	if err != nil {
 		return err
 	}
@@ -52,6 +63,44 @@ func (l Layout) freeSpaceToStop() error {
 		return l.reserveDiskSpace()
 	}
 	return nil
+}
+
+// adjustInodes releases reserved inodes until a number of them is free, or reserves them if there are plenty.
+func (l Layout) adjustInodes(wanted uint64) {
+	var disk unix.Statfs_t
+	if unix.Statfs(l.Root, &disk) != nil || disk.Files == 0 { // there is no limit
+		return
+	}
+	for i, free := 0, uint64(disk.Ffree); i < reservedInodes; i++ {
+		switch path := fmt.Sprint(l.reservedSpaceFile(), "-", i); {
+		case free > 16*reservedInodes:
+			_ = unix.Mknod(path, unix.S_IFREG|0o600, 0) // it mostly exists
+		case free < wanted && os.Remove(path) == nil:
+			free++
+		}
+	}
+}
+
+// makeRoomToStop lets containerd record that a container has ended, also on a full disk.
+func (c *Config) makeRoomToStop() {
+	if err := c.freeSpaceToStop(); err != nil {
+		c.Logger.Warn("cannot free reserved disk space to stop a container", "err", err)
+	}
+}
+
+// roomMaker is an events.Publisher that makes room when a container has exited. Until then, the container itself
+// may take what is freed.
+type roomMaker struct {
+	events.Publisher
+	cfg *Config
+}
+
+// Publish implements events.Publisher.
+func (r roomMaker) Publish(ctx context.Context, topic string, event events.Event) error {
+	if exit, ok := event.(*apievents.TaskExit); ok && exit.ID == exit.ContainerID {
+		r.cfg.makeRoomToStop()
+	}
+	return r.Publisher.Publish(ctx, topic, event)
 }
 
 // reserveDiskSpace reserves the space again. It writes data only if the file system does not

@@ -68,7 +68,7 @@ func (r *runtimeService) RunPodSandbox(ctx context.Context, req *runtimeapi.RunP
 }
 
 func (r *runtimeService) StopPodSandbox(ctx context.Context, req *runtimeapi.StopPodSandboxRequest) (*runtimeapi.StopPodSandboxResponse, error) {
-	r.makeRoomToStop()
+	r.d.cfg.makeRoomToStop()
 	return call(ctx, req, r.d.services.cri.StopPodSandbox)
 }
 
@@ -108,15 +108,8 @@ func (r *runtimeService) StartContainer(ctx context.Context, req *runtimeapi.Sta
 }
 
 func (r *runtimeService) StopContainer(ctx context.Context, req *runtimeapi.StopContainerRequest) (*runtimeapi.StopContainerResponse, error) {
-	r.makeRoomToStop()
+	r.d.cfg.makeRoomToStop()
 	return call(ctx, req, r.d.services.cri.StopContainer)
-}
-
-// makeRoomToStop lets containerd record that a container has ended, also on a full disk.
-func (r *runtimeService) makeRoomToStop() {
-	if err := r.d.cfg.freeSpaceToStop(); err != nil {
-		r.d.log.Warn("cannot free reserved disk space to stop a container", "err", err)
-	}
 }
 
 func (r *runtimeService) RemoveContainer(ctx context.Context, req *runtimeapi.RemoveContainerRequest) (*runtimeapi.RemoveContainerResponse, error) {
@@ -159,7 +152,13 @@ func (r *runtimeService) PortForward(ctx context.Context, req *runtimeapi.PortFo
 }
 
 func (r *runtimeService) ListContainerStats(ctx context.Context, req *runtimeapi.ListContainerStatsRequest) (*runtimeapi.ListContainerStatsResponse, error) {
-	return call(ctx, req, r.d.services.cri.ListContainerStats)
+	resp, err := call(ctx, req, r.d.services.cri.ListContainerStats)
+	if req.GetFilter().GetPodSandboxId() != "" { // the kubelet decides whether to evict the pod
+		for _, s := range resp.GetStats() {
+			r.d.measureLayer(namespaces.WithNamespace(ctx, namespace), s)
+		}
+	}
+	return resp, err
 }
 
 func (r *runtimeService) ListPodSandboxStats(ctx context.Context, req *runtimeapi.ListPodSandboxStatsRequest) (*runtimeapi.ListPodSandboxStatsResponse, error) {

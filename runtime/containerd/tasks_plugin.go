@@ -43,6 +43,6 @@ func newTaskRuntime(ic *plugin.InitContext, c *Config, newShims func(*plugin.Ini
 	}
 	return tasks.New(ic.Context, tasks.Config{
 		Dir: c.monitoredBundles(), Monitor: c.Monitor, Runc: c.Runc, RuncRoot: c.runcRoot(), Namespace: namespace,
-		Events: publisher, Logger: c.Logger,
+		Events: roomMaker{publisher, c}, Logger: c.Logger,
 	}, shims)
 }

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
+	"skiff/agent/kubelet/localvolume"
 	"skiff/agent/kubelet/pod"
 	"skiff/internal/diskusage"
 )
@@ -34,6 +35,7 @@ type world struct {
 	pods                         []*fakePod
 	// rubbish is what dead containers and unused images occupy.
 	deadContainers, unusedImages int64
+	volumes                      []localvolume.Usage
 	log                          []string
 }
 
@@ -44,6 +46,8 @@ type fakePod struct {
 	unknown         bool
 	// slow pods have more files than can be counted in time.
 	slow bool
+	// passed is what it writes through the descriptors of other pods, and deleted what it has deleted in its local volume.
+	passed, deleted diskusage.Usage
 }
 
 func (w *world) observe(context.Context) observations {
@@ -53,8 +57,12 @@ func (w *world) observe(context.Context) observations {
 	for _, p := range w.pods {
 		o.use(MemoryAvailable, p.memory)
 		o.use(PIDAvailable, p.threads)
-		o.use(NodeFsAvailable, p.layer.Bytes+p.volume.Bytes)
+		o.use(NodeFsAvailable, p.layer.Bytes+p.volume.Bytes+p.deleted.Bytes)
 		o.use(NodeFsInodesFree, p.layer.Inodes+p.volume.Inodes)
+	}
+	for _, v := range w.volumes {
+		o.use(NodeFsAvailable, v.Used.Bytes)
+		o.use(NodeFsInodesFree, v.Used.Inodes)
 	}
 	o[ImageFsAvailable], o[ImageFsInodesFree] = o[NodeFsAvailable], o[NodeFsInodesFree]
 	return o
@@ -96,7 +104,10 @@ func (w *world) DiskUsage(ctx context.Context, p *corev1.Pod) (pod.DiskUsage, er
 	if f.slow {
 		<-ctx.Done()
 	}
-	return pod.DiskUsage{Layers: map[string]diskusage.Usage{"main": f.layer}, Volumes: map[string]diskusage.Usage{"cache": f.volume}}, ctx.Err()
+	return pod.DiskUsage{
+		Layers: map[string]diskusage.Usage{"main": f.layer}, Volumes: map[string]diskusage.Usage{"cache": f.volume},
+		Passed: f.passed, Deleted: map[string]diskusage.Usage{"/volumes/" + p.Name + "/sub": f.deleted},
+	}, ctx.Err()
 }
 
 func (w *world) Evict(p *corev1.Pod, e pod.Eviction) <-chan struct{} {
@@ -135,7 +146,7 @@ func run(t *testing.T, cfg Config, act func(w *world)) []string {
 		if cfg.PressureTransitionPeriod == 0 {
 			cfg.PressureTransitionPeriod = 5 * time.Minute
 		}
-		w.m = New(cfg, Deps{Pods: w, Images: w, Node: w, Log: slog.New(slog.DiscardHandler),
+		w.m = New(cfg, Deps{Pods: w, Volumes: w, Images: w, Node: w, Log: slog.New(slog.DiscardHandler),
 			Changed: func() { w.logf("conditions %v", w.m.Conditions()) },
 			Event:   func(reason, message string) { w.logf("%s: %s", reason, message) },
 		})

@@ -1,6 +1,6 @@
 // Package eviction keeps a node working when memory, disk space, inodes or process IDs run out. It reads what is left,
 // sets the node's pressure conditions, and frees resources: unused containers and images first, then pods, in the order
-// of upstream's kubelet.
+// of upstream's kubelet. Unlike that, it also holds pods responsible for local volumes that exceed their claims.
 //
 //	m := eviction.New(eviction.Config{Hard: eviction.DefaultHard(), PressureTransitionPeriod: 5 * time.Minute}, deps)
 //	err := m.Run(ctx)
@@ -24,6 +24,7 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/pod"
+	"skiff/internal/diskusage"
 	"skiff/internal/seconds"
 )
 
@@ -66,7 +67,9 @@ type Images interface {
 type Deps struct {
 	Pods   Pods
 	Images Images
-	Node   Node
+	// Volumes may be nil.
+	Volumes Volumes
+	Node    Node
 	// Changed is called when Conditions has changed.
 	Changed func()
 	// Checked is called after each regular check. It may be nil.
@@ -88,14 +91,25 @@ type Manager struct {
 	// pauses has the ends of the pauses in which nothing is reclaimed, by signal.
 	pauses map[Signal]time.Time
 
+	// firstUsage is the disk usage of pods when it was first measured under the present pressure.
+	firstUsage map[usageKey]int64
+	// deletedFiles are the files that pods had deleted but still used at the last ranking, see pod.DiskUsage.
+	deletedFiles map[string]diskusage.Usage
+
 	// seen and seenAt are the last observations.
 	seen   observations
 	seenAt time.Time
 }
 
+type usageKey struct {
+	pod    types.UID
+	signal Signal
+}
+
 // New returns a Manager.
 func New(cfg Config, deps Deps) *Manager {
 	m := &Manager{cfg: cfg, deps: deps, pressure: newPressure(cfg), reminders: rate.Sometimes{Interval: reminder}, stuck: map[types.UID]bool{}, pauses: map[Signal]time.Time{}}
+	m.firstUsage, m.deletedFiles = map[usageKey]int64{}, map[string]diskusage.Usage{}
 	m.conditions.Store(new([]corev1.NodeConditionType))
 	return m
 }
@@ -145,6 +159,7 @@ func (m *Manager) sync(ctx context.Context) time.Duration {
 		m.reminders = rate.Sometimes{Interval: reminder}
 		clear(m.stuck)
 		clear(m.pauses)
+		clear(m.firstUsage)
 	}
 	for _, t := range act {
 		began := time.Now()
@@ -174,10 +189,13 @@ func (m *Manager) reclaim(ctx context.Context, t threshold) bool {
 		}
 	}
 	candidates := m.rank(ctx, t.signal)
+	if kinds[t.signal].condition == corev1.NodeDiskPressure {
+		return m.reclaimDisk(ctx, t, candidates, o)
+	}
 	if len(candidates) == 0 || ctx.Err() != nil {
 		return false
 	}
-	m.evict(ctx, t, candidates[0], o)
+	m.evictCandidate(ctx, t, candidates[0], o)
 	return true
 }
 
@@ -202,18 +220,23 @@ func (m *Manager) reclaimNode(ctx context.Context, s Signal) bool {
 	return containers || images
 }
 
-// evict stops a pod, and waits until its resources are free.
-func (m *Manager) evict(ctx context.Context, t threshold, c candidate, o observations) {
+func (m *Manager) evictCandidate(ctx context.Context, t threshold, c candidate, o observations) {
 	message, annotations := describe(t, c, o[t.signal])
+	m.evict(ctx, t, c.pod, pod.Eviction{Message: message, Annotations: annotations, Disruption: true})
+}
+
+// evict stops a pod, and waits until its resources are free. It sets the signal and the grace period of e.
+func (m *Manager) evict(ctx context.Context, t threshold, p *corev1.Pod, e pod.Eviction) {
 	grace := int64(immediately)
 	if t.grace > 0 {
 		grace = m.cfg.MaxPodGracePeriod
-		if own := c.pod.Spec.TerminationGracePeriodSeconds; own != nil && (grace < 0 || *own < grace) {
+		if own := p.Spec.TerminationGracePeriodSeconds; own != nil && (grace < 0 || *own < grace) {
 			grace = *own
 		}
 	}
-	m.deps.Log.Warn("evicting a pod", "pod", c.pod.Namespace+"/"+c.pod.Name, "signal", string(t.signal))
-	gone := m.deps.Pods.Evict(c.pod, pod.Eviction{Signal: string(t.signal), Message: message, Annotations: annotations, GracePeriod: grace, Disruption: true})
+	m.deps.Log.Warn("evicting a pod", "pod", p.Namespace+"/"+p.Name, "signal", string(t.signal))
+	e.Signal, e.GracePeriod = string(t.signal), grace
+	gone := m.deps.Pods.Evict(p, e)
 	timeout := time.NewTimer(stopTimeout + seconds.Duration(max(grace, 0)))
 	defer timeout.Stop()
 	check := time.NewTicker(time.Second)
@@ -223,7 +246,7 @@ func (m *Manager) evict(ctx context.Context, t threshold, c candidate, o observa
 		case <-gone:
 			return
 		case <-timeout.C:
-			m.stuck[c.pod.UID] = true
+			m.stuck[p.UID] = true
 			return
 		case <-ctx.Done():
 			return

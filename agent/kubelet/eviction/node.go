@@ -65,15 +65,15 @@ func (m *Machine) disks(ctx context.Context) disks {
 		return disks{} // the next call asks again
 	}
 	var d disks
-	if !sameDisk(m.Dir, images) {
-		d = disks{images: images, layers: sameDisk(images, containers)}
+	if !SameDisk(m.Dir, images) {
+		d = disks{images: images, layers: SameDisk(images, containers)}
 	}
 	m.found.Store(&d)
 	return d
 }
 
-// sameDisk reports whether two directories are on the same file system. The subvolumes of btrfs have numbers of their own.
-func sameDisk(a, b string) bool {
+// SameDisk reports whether two directories are on the same file system. The subvolumes of btrfs have numbers of their own.
+func SameDisk(a, b string) bool {
 	var one, other unix.Stat_t
 	if unix.Stat(a, &one) != nil || unix.Stat(b, &other) != nil || one.Dev == other.Dev {
 		return true

@@ -33,6 +33,8 @@ type candidate struct {
 	known bool
 	// usage and request are amounts of the resource that runs out.
 	usage, request int64
+	// passed is the part of usage that is in files of other pods, and growth what has come since the pressure began.
+	passed, growth int64
 	// containers has the usage of the containers.
 	containers map[string]int64
 }
@@ -47,12 +49,13 @@ func (m *Manager) rank(ctx context.Context, s Signal) []candidate {
 	ctx, cancel := context.WithTimeout(ctx, rankTimeout)
 	defer cancel()
 	var all []candidate
+	clear(m.deletedFiles)
 	for _, p := range m.deps.Pods.Active() {
 		if m.stuck[p.UID] || container.IsCritical(p) {
 			continue
 		}
 		c := m.measure(ctx, p, s)
-		if resource := kinds[s].resource; resource == corev1.ResourceEphemeralStorage && c.usage < worthwhileBytes || resource == inodes && c.usage < worthwhileInodes {
+		if kinds[s].condition == corev1.NodeDiskPressure && c.usage < worthwhile(s) {
 			continue
 		}
 		all = append(all, c)
@@ -64,6 +67,19 @@ func (m *Manager) rank(ctx context.Context, s Signal) []candidate {
 		return cmp.Or(order.TrueFirst(!a.known, !b.known), order.TrueFirst(a.exceeds(), b.exceeds()), byPriority(a, b), cmp.Compare(b.usage-b.request, a.usage-a.request))
 	})
 	return all
+}
+
+// worthwhile returns the least usage for which a pod is evicted because of a signal about a disk.
+func worthwhile(s Signal) int64 {
+	return amount(diskusage.Usage{Bytes: worthwhileBytes, Inodes: worthwhileInodes}, s)
+}
+
+// amount returns the bytes or the inodes, whichever a signal is about.
+func amount(u diskusage.Usage, s Signal) int64 {
+	if kinds[s].resource == inodes {
+		return u.Inodes
+	}
+	return u.Bytes
 }
 
 func byPriority(a, b candidate) int {
@@ -81,8 +97,16 @@ func (m *Manager) measure(ctx context.Context, p *corev1.Pod, s Signal) candidat
 			c.usage, c.containers = usage.Threads, nil
 		}
 	} else {
-		c.known = true
-		c.usage, c.containers = m.deps.Node.disks(ctx).usage(m.measureDisk(ctx, p), s)
+		usage, disks := m.measureDisk(ctx, p), m.deps.Node.disks(ctx)
+		c.usage, c.containers = disks.usage(usage, s)
+		if _, here := disks.counts(s); here {
+			c.passed = amount(usage.Passed, s)
+		}
+		c.known, c.usage = true, c.usage+c.passed
+		for mount, files := range usage.Deleted {
+			sum := m.deletedFiles[mount]
+			m.deletedFiles[mount] = diskusage.Usage{Bytes: sum.Bytes + files.Bytes, Inodes: sum.Inodes + files.Inodes}
+		}
 	}
 	if resource != inodes && resource != pids {
 		requests := resourcehelper.PodRequests(p, resourcehelper.PodResourcesOptions{})
@@ -106,12 +130,7 @@ func (m *Manager) measureDisk(ctx context.Context, p *corev1.Pod) pod.DiskUsage 
 
 // usage returns what a pod uses on the file system that a signal is about, and the disk usage of its containers.
 func (d disks) usage(u pod.DiskUsage, s Signal) (total int64, containers map[string]int64) {
-	amount := func(x diskusage.Usage) int64 {
-		if kinds[s].resource == inodes {
-			return x.Inodes
-		}
-		return x.Bytes
-	}
+	amount := func(x diskusage.Usage) int64 { return amount(x, s) }
 	layers, rest := d.counts(s)
 	containers = map[string]int64{}
 	for name, files := range u.Layers {

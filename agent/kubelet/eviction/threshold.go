@@ -126,7 +126,7 @@ func (c Config) Reserved(signal Signal, capacity int64) int64 { return c.Hard[si
 // that no pod is evicted because of them. node is a directory on the file system with volumes and logs, images one on that
 // with the images.
 func (c Config) KeepFree(node, images string) func(size, inodes int64) (bytes, files int64) {
-	shared := sync.OnceValue(func() bool { return sameDisk(node, images) })
+	shared := sync.OnceValue(func() bool { return SameDisk(node, images) })
 	return func(size, inodes int64) (bytes, files int64) {
 		bytes, files = c.Reserved(ImageFsAvailable, size), c.Reserved(ImageFsInodesFree, inodes)
 		if shared() {

@@ -32,7 +32,7 @@ type refusal struct {
 // that of volumeapi.Request. The caller holds m.mu.
 func (m *Manager) admit(p place, quota int64) error {
 	list, err := p.dir.trash()
-	if err != nil || len(list) == 0 {
+	if list = append(list, m.keptIn(p.dir)...); err != nil || len(list) == 0 {
 		return err
 	}
 	s, err := p.dir.space()
@@ -42,6 +42,9 @@ func (m *Manager) admit(p place, quota int64) error {
 	v, _ := parseName(p.name)
 	maps.DeleteFunc(m.refusals, func(ns string, r refusal) bool { return ns == v.Namespace || time.Since(r.at) > refusalAge })
 	share := shareOf(v.Namespace, list)
+	if share.volumes > 0 {
+		m.requestRecount(v.Namespace)
+	}
 	why := share.excess(s, quota)
 	switch {
 	case why != "":

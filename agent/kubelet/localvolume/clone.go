@@ -58,6 +58,10 @@ func (m *Manager) beginClone(p place, r volumeapi.Request) (*clone, error) {
 	if err != nil || !exists(source.live()) {
 		return nil, volumeapi.Errorf(volumeapi.StatusRefused, "the node has no volume %s to copy", r.Source)
 	}
+	// No pod could be stopped for what a copy takes.
+	if disk, err := p.dir.space(); m.isHeld(source.live()) || err == nil && m.evictsFor(disk) {
+		return nil, fmt.Errorf("%s is not copied while the disk is full, or while it exceeds its claim after filling the disk", r.Source)
+	}
 	if err := m.create(p, r); err != nil {
 		return nil, err
 	}

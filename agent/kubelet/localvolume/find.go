@@ -79,6 +79,6 @@ func (m *Manager) Locate(claim *corev1.PersistentVolumeClaim, v *corev1.Persiste
 	if err := m.takeOutOfTrash(p); err != nil {
 		return "", err
 	}
-	m.tryRemember(p, volumeapi.RecordOf(claim, v))
+	m.claim(p, v.Spec.Capacity.Storage().Value(), volumeapi.RecordOf(claim, v))
 	return p.live(), nil
 }

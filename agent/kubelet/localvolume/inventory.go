@@ -66,14 +66,22 @@ func (m *Manager) Inventory() (volumeapi.Inventory, error) {
 			inv.Incomplete, inv.Problems = true, append(inv.Problems, volumeapi.Problem{What: what, Do: do})
 			continue
 		}
+		for _, v := range live {
+			if m.isHeld(v.Path) {
+				inv.Problems = append(inv.Problems, volumeapi.Problem{
+					What: fmt.Sprintf("volume %s of claim %s/%s exceeded its size when the disk ran full, so no pod gets it until it fits", v.Name, v.Namespace, v.Claim), Do: heldAdvice,
+				})
+			}
+		}
 		if inv.Volumes = append(inv.Volumes, live...); len(trash) == 0 {
 			continue
 		}
 		m.mu.Lock()
-		clock := m.clock(dir)
+		clock, unstamped := m.clock(dir), maps.Clone(m.unstamped)
 		m.mu.Unlock()
 		var bytes int64
 		for _, e := range trash {
+			e.Bytes = max(e.Bytes, unstamped[e.place].Bytes)
 			e.Expires, bytes = time.Now().Add(e.left(m.keepDeleted(), clock)), bytes+e.Bytes
 			inv.Volumes = append(inv.Volumes, e.Volume)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"skiff/agent/kubelet/localvolume/projectquota"
+	"skiff/internal/diskusage"
 	"skiff/internal/volumeapi"
 )
 
@@ -52,6 +53,8 @@ type Manager struct {
 	wake chan struct{}
 	// warned contains the directories in which sizes are known not to be enforced.
 	warned sync.Map
+	// held contains the names of the volumes that were held since the start.
+	held sync.Map
 
 	// mu is held for each rename, and each change of the files next to the volumes.
 	mu     sync.Mutex
@@ -63,6 +66,15 @@ type Manager struct {
 	sweepErr error
 	// refusals say why namespaces got no volume a moment ago.
 	refusals map[string]refusal
+	// sizes has the sizes of claims that are known since the start, in bytes, by the name of the volume.
+	sizes map[string]int64
+	// kept are the volumes that pods have although their claims are gone. Their usage is zero until it is measured.
+	kept map[place]diskusage.Usage
+	// unstamped has the usage of volumes in the trash whose stamps could not be written.
+	unstamped map[place]diskusage.Usage
+	// recount are the namespaces whose deleted volumes the next sweep measures, and recounted has when that was requested.
+	recount   map[string]bool
+	recounted map[string]time.Time
 }
 
 // New returns a Manager. Its trash is only emptied while Run runs.
@@ -73,6 +85,7 @@ func New(cfg Config) *Manager {
 	m := &Manager{
 		cfg: cfg, wake: make(chan struct{}, 1), swept: make(chan struct{}),
 		clones: map[string]*clone{}, ticked: map[directory]time.Time{}, refusals: map[string]refusal{},
+		sizes: map[string]int64{}, kept: map[place]diskusage.Usage{}, unstamped: map[place]diskusage.Usage{}, recount: map[string]bool{}, recounted: map[string]time.Time{},
 	}
 	for _, dir := range slices.Concat([]string{filepath.Join(cfg.DataDir, mainDir)}, cfg.OtherDirs, []string{volumeapi.K3sDir}) {
 		if d := directory(filepath.Clean(dir)); !slices.Contains(m.dirs, d) {
@@ -141,8 +154,15 @@ func (m *Manager) resize(p place, r volumeapi.Request) error {
 	if err := m.takeOutOfTrash(p); err != nil {
 		return err
 	}
-	m.tryRemember(p, r.Record)
+	m.claim(p, r.Size, r.Record)
 	return m.limit(p.live(), r.Size)
+}
+
+// claim records that a volume has a claim of size bytes. The caller holds m.mu.
+func (m *Manager) claim(p place, size int64, objects volumeapi.Record) {
+	m.sizes[p.name] = size
+	delete(m.kept, p)
+	m.tryRemember(p, objects)
 }
 
 // create creates an empty directory for a volume, which all users can write to, under its temporary name.

@@ -53,15 +53,19 @@ func (m *Manager) stopClocks() {
 	clear(m.ticked)
 }
 
+func (m *Manager) wakeSweep() {
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
 // awaitSweep starts a sweep and waits a moment for it, so that most requests see their whole effect.
 func (m *Manager) awaitSweep(ctx context.Context) {
 	m.mu.Lock()
 	swept := m.swept
 	m.mu.Unlock()
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	m.wakeSweep()
 	select {
 	case <-swept:
 	case <-ctx.Done():
@@ -73,12 +77,13 @@ func (m *Manager) awaitSweep(ctx context.Context) {
 func (m *Manager) sweep(ctx context.Context) time.Duration {
 	m.mu.Lock()
 	defer close(m.swept)
-	m.swept = make(chan struct{})
+	recount := m.recount
+	m.swept, m.recount = make(chan struct{}), map[string]bool{}
 	m.mu.Unlock()
 	next := never
 	var errs []error
 	for _, dir := range m.dirs {
-		due, err := m.sweepDirectory(ctx, dir)
+		due, err := m.sweepDirectory(ctx, dir, recount)
 		if err != nil {
 			due = min(due, spacePeriod)
 		}
@@ -99,7 +104,7 @@ func (m *Manager) isPresent(dir directory) bool {
 	return err == nil && d.check(dir) == nil
 }
 
-func (m *Manager) sweepDirectory(ctx context.Context, dir directory) (time.Duration, error) {
+func (m *Manager) sweepDirectory(ctx context.Context, dir directory, recount map[string]bool) (time.Duration, error) {
 	if !m.isPresent(dir) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -110,12 +115,7 @@ func (m *Manager) sweepDirectory(ctx context.Context, dir directory) (time.Durat
 	erased := dir.eraseAll(removedPrefix)
 	list, next, err := m.expire(dir)
 	err = errors.Join(erased, err, m.makeRoom(dir, list), dir.eraseAll(removedPrefix))
-	for _, e := range list {
-		if e.stamped && e.Inodes == 0 && ctx.Err() == nil {
-			err = errors.Join(err, m.measure(ctx, e))
-		}
-	}
-	return next, err
+	return next, errors.Join(err, m.measureDeleted(ctx, dir, list, recount))
 }
 
 // expire stamps the new volumes in a trash, and condemns those whose time is over. It returns the others, and the
@@ -139,9 +139,7 @@ func (m *Manager) expire(dir directory) (kept []entry, next time.Duration, err e
 	clock := m.clock(dir)
 	for _, e := range list {
 		if !e.stamped {
-			e.Clock, e.Deleted = clock, time.Now()
-			failed := e.save()
-			e.stamped, err = failed == nil, errors.Join(err, failed)
+			err = errors.Join(err, m.stamp(&e, clock))
 		}
 		if left := e.left(m.keepDeleted(), clock); left > 0 {
 			kept, next = append(kept, e), min(next, left)
@@ -151,6 +149,20 @@ func (m *Manager) expire(dir directory) (kept []entry, next time.Duration, err e
 		err = errors.Join(err, e.condemn(e.Path))
 	}
 	return kept, next, err
+}
+
+// stamp starts the time of a volume that has come into the trash. On a full disk, it only adds the usage to e, if that is
+// known. The caller holds m.mu.
+func (m *Manager) stamp(e *entry, clock time.Duration) error {
+	fresh := *e
+	fresh.Clock, fresh.Deleted, fresh.stamped = clock, time.Now(), true
+	if err := fresh.save(); err != nil {
+		e.Bytes, e.Inodes = m.unstamped[e.place].Bytes, m.unstamped[e.place].Inodes
+		return err
+	}
+	*e = fresh
+	delete(m.unstamped, e.place)
+	return nil
 }
 
 // keepDeleted returns how long the volumes in the trash stay. If the trash is turned off, those that are
@@ -177,6 +189,7 @@ func (m *Manager) makeRoom(dir directory, list []entry) error {
 		}
 		err := m.ifTrashed(e, func() error {
 			m.cfg.Warn("TrashPurged", fmt.Sprintf("The deleted volume of claim %s/%s was erased early, because the disk with %s has less free space than volume-trash-min-free", e.Namespace, e.Claim, dir))
+			delete(m.unstamped, e.place)
 			return e.condemn(e.Path)
 		})
 		if err != nil {
@@ -195,8 +208,17 @@ func (m *Manager) measure(ctx context.Context, e entry) error {
 	if s, err := e.dir.space(); err == nil && s.size > 0 { // a tree that is too deep to be measured counts as huge
 		usage.Bytes = min(usage.Bytes, s.size-s.free)
 	}
+	before := e.stamp
 	e.setUsage(usage)
-	return m.ifTrashed(e, e.save)
+	return m.ifTrashed(e, func() error {
+		if !e.stamped {
+			m.unstamped[e.place] = diskusage.Usage{Bytes: e.Bytes, Inodes: e.Inodes}
+		}
+		if !e.stamped || e.Bytes == before.Bytes && e.Inodes == before.Inodes {
+			return nil
+		}
+		return e.save()
+	})
 }
 
 // ifTrashed calls a function with m.mu held, unless the volume has left the trash since the entry was read.

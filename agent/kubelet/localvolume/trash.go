@@ -20,6 +20,9 @@ func (m *Manager) Delete(ctx context.Context, d volumeapi.Deletion) error {
 		if err := m.checkDeletable(p, d.OnlyEmpty); err != nil {
 			return err
 		}
+		delete(m.sizes, p.name)
+		delete(m.kept, p)
+		m.held.Delete(p.name)
 		if d.SkipTrash || d.OnlyEmpty || m.cfg.KeepDeleted < 0 {
 			m.cfg.Log.Info("erasing a volume that skips the trash", "path", p.live())
 			return p.condemn(p.live())
@@ -43,6 +46,7 @@ func (m *Manager) Delete(ctx context.Context, d volumeapi.Deletion) error {
 
 func (m *Manager) checkDeletable(p place, onlyEmpty bool) error {
 	if m.cfg.InUse(p.live()) {
+		m.keep(p)
 		return volumeapi.Errorf(volumeapi.StatusBusy, "a pod on the node still uses the volume")
 	}
 	for _, c := range m.clones {
@@ -81,6 +85,7 @@ func (m *Manager) takeOutOfTrash(p place) error {
 	if exists(p.live()) {
 		return nil
 	}
+	delete(m.unstamped, p)
 	m.cfg.Log.Info("taking a volume out of the trash", "path", p.live())
 	return errors.Join(move(p.trashed(), p.live()), removeFile(p.stampFile()))
 }
@@ -94,6 +99,7 @@ func (m *Manager) Purge(ctx context.Context, t volumeapi.Target) error {
 		}
 		m.cfg.Log.Info("purging a volume from the trash", "path", p.trashed())
 		clear(m.refusals)
+		delete(m.unstamped, p)
 		return p.condemn(p.trashed())
 	})
 	if err != nil && !errors.Is(err, errNoVolume) {

@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -51,7 +52,7 @@ func TestDeletedFiles(t *testing.T) {
 		open = append(open, f)
 	}
 	measure := func() *DiskUsage {
-		u := &DiskUsage{Layers: map[string]diskusage.Usage{}, Volumes: map[string]diskusage.Usage{}}
+		u := &DiskUsage{Layers: map[string]diskusage.Usage{}, Volumes: map[string]diskusage.Usage{}, Deleted: map[string]diskusage.Usage{}}
 		d := deletedFiles{usage: u, seen: map[[2]uint64]bool{}, emptyDirs: "/" + volumes}
 		for range 2 { // two processes with the same files
 			d.addProcess(t.Context(), "main", "/proc/self")
@@ -76,5 +77,27 @@ func TestDeletedFiles(t *testing.T) {
 	u := measure()
 	if layer, volume := u.Layers["main"], u.Volumes["cache"]; layer.Bytes < 1<<20 || layer.Inodes != 1 || volume.Bytes < 1<<20 || volume.Inodes != 1 || u.Total().Bytes > 3<<20 {
 		t.Errorf("deleted files: %+v", u)
+	}
+	found := false
+	for root, usage := range u.Deleted {
+		found = found || filepath.Base(root) == "shop_data_pvc-1" && usage.Bytes >= 1<<20
+	}
+	if !found {
+		t.Errorf("deleted files in persistent volumes: %+v", u.Deleted)
+	}
+
+	// Like the mounts of a pod that has ended, this one only lives on in a descriptor.
+	passed, err := os.Open(filepath.Join(dir, "data"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer passed.Close()
+	open[2].Close()
+	if err := errors.Join(os.WriteFile(filepath.Join(dir, "data/more"), make([]byte, 4<<20), 0o600), unix.Unmount(filepath.Join(dir, "data"), unix.MNT_DETACH)); err != nil {
+		t.Fatal(err)
+	}
+	d := deletedFiles{usage: u, seen: map[[2]uint64]bool{}, passed: newPassedFiles(&u.Passed, dir, nil)}
+	if d.addProcess(t.Context(), "main", "/proc/self"); u.Passed.Bytes < 4<<20 {
+		t.Errorf("files in a directory that was passed: %+v", u.Passed)
 	}
 }

@@ -21,9 +21,16 @@ type DiskUsage struct {
 	Layers, Logs map[string]diskusage.Usage
 	// Shared has the files that all containers can write: hosts, resolv.conf and hostname.
 	Shared diskusage.Usage
+
+	// The rest is not ephemeral storage, and not part of Total.
+
+	// Deleted has the files in other volumes that are deleted but still in use, by the path of the volume in its file system.
+	Deleted map[string]diskusage.Usage
+	// Passed has the files of other pods that this one can write, because it got their descriptors.
+	Passed diskusage.Usage
 }
 
-// Total returns the usage of all files together.
+// Total returns the usage of all ephemeral storage.
 func (u DiskUsage) Total() diskusage.Usage {
 	sum := u.Shared
 	for _, files := range []map[string]diskusage.Usage{u.Volumes, u.Layers, u.Logs} {
@@ -68,7 +75,7 @@ func (m *Manager) measureDisk(ctx context.Context, pod *corev1.Pod, sandbox stri
 
 // Files measures a pod's disk usage without the layers of its containers, which the runtime measures.
 func (m *Manager) Files(ctx context.Context, pod *corev1.Pod, sandbox string) (DiskUsage, error) {
-	u := DiskUsage{Volumes: map[string]diskusage.Usage{}, Layers: map[string]diskusage.Usage{}, Logs: map[string]diskusage.Usage{}}
+	u := DiskUsage{Volumes: map[string]diskusage.Usage{}, Layers: map[string]diskusage.Usage{}, Logs: map[string]diskusage.Usage{}, Deleted: map[string]diskusage.Usage{}}
 	var errs []error
 	size := func(path string) diskusage.Usage {
 		usage, err := diskusage.Of(ctx, path)

@@ -62,17 +62,21 @@ func claimOf(s *Source) types.NamespacedName {
 }
 
 // InUse reports whether a pod uses the directory or device at path as a volume.
-func (m *Manager) InUse(path string) bool {
+func (m *Manager) InUse(path string) bool { return len(m.Users(path)) > 0 }
+
+// Users returns the pods that use the directory or device at path as a volume.
+func (m *Manager) Users(path string) (pods []types.UID) {
 	m.driven.mu.Lock()
 	defer m.driven.mu.Unlock()
-	for _, volumes := range m.driven.pods {
+	for pod, volumes := range m.driven.pods {
 		for _, v := range volumes {
 			if v.Path == path || v.Device == path {
-				return true
+				pods = append(pods, pod)
+				break
 			}
 		}
 	}
-	return false
+	return pods
 }
 
 func (d *drivenVolumes) forget(pod types.UID) {

@@ -73,11 +73,11 @@ func (m *Manager) resolve(ctx context.Context, s *Source, claim string) error {
 	if err := checkMode(s); err != nil {
 		return err
 	}
-	return m.relocate(s)
+	return m.relocate(ctx, s)
 }
 
 // relocate replaces the path in a volume of Skiff's own provisioner by where its directory is now.
-func (m *Manager) relocate(s *Source) error {
+func (m *Manager) relocate(ctx context.Context, s *Source) error {
 	if m.cfg.LocalVolume == nil || !volumeapi.IsLocal(s.Volume) || volumeapi.PathOf(s.Volume) == "" {
 		return nil
 	}
@@ -85,6 +85,9 @@ func (m *Manager) relocate(s *Source) error {
 		return nil // the caller reports it
 	}
 	path, err := m.cfg.LocalVolume(s.Claim, s.Volume)
+	if err == nil && m.cfg.CheckLocalVolume != nil && !s.ReadOnly {
+		err = m.cfg.CheckLocalVolume(ctx, path, s.Volume.Spec.Capacity.Storage().Value())
+	}
 	if err != nil {
 		return err
 	}

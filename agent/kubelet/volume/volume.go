@@ -47,6 +47,8 @@ type Config struct {
 	// LocalVolume returns the directory of a volume of Skiff's own provisioner, to which the claim is bound. If
 	// it is nil, that is the path in the volume.
 	LocalVolume func(*corev1.PersistentVolumeClaim, *corev1.PersistentVolume) (string, error)
+	// CheckLocalVolume, if not nil, returns an error if pods may not write to such a directory, whose size is in bytes.
+	CheckLocalVolume func(ctx context.Context, path string, size int64) error
 	// Drivers provide the volumes that the package does not support itself.
 	Drivers []Driver
 	// NodeLabels returns the node's labels. If it is nil, persistent volumes are not checked for their node

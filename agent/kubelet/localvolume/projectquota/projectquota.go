@@ -76,7 +76,7 @@ func Set(dir string, size int64) error {
 			return err
 		}
 	}
-	l := limits{valid: validLimits, hardSize: uint64(size+1023) / 1024, hardInodes: uint64(size/smallestFile) + 64}
+	l := limits{valid: validLimits, hardSize: uint64(size+1023) / 1024, hardInodes: uint64(MaxFiles(size))}
 	if err := d.quota(setQuota, attrs.project, &l); err != nil {
 		return fmt.Errorf("limit the size of %s: %w", dir, err)
 	}
@@ -226,3 +226,6 @@ func (d *directory) quota(command uintptr, project uint32, l *limits) error {
 	}
 	return nil
 }
+
+// MaxFiles returns how many files a directory with a size in bytes can have.
+func MaxFiles(size int64) int64 { return size/smallestFile + 64 }
