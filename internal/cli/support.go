@@ -32,7 +32,8 @@ func supportCommand() *cli.Command {
 		UsageText: "skiff support [FILE]",
 		Description: `The archive has this box's versions, status, configuration and log and, if a server answers, the state
 of the cluster's nodes and workloads. It has names and addresses, but no keys, tokens, Secrets,
-ConfigMaps, variables, commands or logs of pods. Nothing is sent anywhere.`,
+ConfigMaps, variables, commands or logs of pods. Of messages, it only has Skiff's own words, names and
+numbers; all else becomes a placeholder such as ~3fa2c1. Nothing is sent anywhere.`,
 		Flags:  withHiddenSettings(adminFlags()),
 		Action: runSupport,
 	}
@@ -73,8 +74,9 @@ func supportOptions(c *cli.Context) (support.Options, error) {
 	}
 	settings, settingsErr := readConfig(c.String(flagConfig))
 	o.Secrets, o.SecretFiles = knownSecrets(c, dir, settings)
+	o.Names = configKeys()
 	o.Reports = []support.Report{
-		{Name: "version.txt", Write: func(_ context.Context, w io.Writer) error {
+		{Name: "version.txt", Form: support.Verbatim, Write: func(_ context.Context, w io.Writer) error {
 			v, err := readVersions()
 			return errors.Join(err, v.write(w))
 		}},
@@ -106,6 +108,9 @@ func writeSettings(w io.Writer, settings map[string]any) {
 		value := settings[key]
 		if isSecretSetting(key) {
 			value = support.Redacted
+		}
+		if list, ok := value.([]any); ok { // brackets would count as a citation
+			value = strings.Trim(fmt.Sprint(list), "[]")
 		}
 		fmt.Fprintf(w, "%s: %v\n", key, value)
 	}

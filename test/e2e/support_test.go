@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"compress/gzip"
 	"encoding/base64"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -29,6 +30,16 @@ func TestSupport(t *testing.T) {
 	write(t, manifest, plantedObjects)
 	h.Kubectl("apply", "-f", manifest)
 	h.Kubectl("wait", "--for=jsonpath={.status.phase}=Failed", "pod/leaky", "--timeout=60s")
+	// These fail with errors that quote a command, a variable, a path and a URL, none of which is in a Secret.
+	for _, name := range []string{"command", "variable", "path"} {
+		eventually(t, "the pod "+name+" has failed", func() error {
+			if text := h.Kubectl("describe", "pod", name); !strings.Contains(text, "Warning") {
+				return errors.New(text)
+			}
+			return nil
+		})
+	}
+	h.Run("kubectl", "create", "configmap", "hooked", "--namespace=kube-public")
 	// The error of this chart quotes a value that is in no Secret.
 	chart := charts{h, t, "leaky"}
 	chart.apply(chart.manifest("chartContent: " + base64.StdEncoding.EncodeToString([]byte(packChart(t, "1.0.0"))) + ", backOffLimit: 0, set: {label: 'planted value'}"))
@@ -59,14 +70,14 @@ func TestSupport(t *testing.T) {
 		t.Logf("%s has %d files; missing:\n%s", name, len(files), files["skiff-support/missing.txt"])
 	}
 	check("running.tar.gz", map[string]string{
-		"skiff.log": "a careless line: [redacted]", "config.txt": "node-name: box", "version.txt": "kubernetes", "status.txt": "the Helm chart default/leaky has failed", "check.txt": "kernel",
-		"cluster/pods.jsonl": `"exitCode":3`, "cluster/nodes.jsonl": "kubeletVersion", "cluster/events.jsonl": "it was [redacted]",
+		"skiff.log": " line: [redacted]", "config.txt": "node-name: box", "version.txt": "kubernetes", "status.txt": "the Helm chart default/leaky has failed", "check.txt": "kernel",
+		"cluster/pods.jsonl": `"exitCode":3`, "cluster/nodes.jsonl": "kubeletVersion", "cluster/events.jsonl": "executable file not found",
 		"cluster/servers.json": `"leader":true`, "cluster/metrics.txt": "go_goroutines", "box/system.txt": "MemTotal",
-		"cluster/helmcharts.jsonl": "InstallFailed",
+		"cluster/helmcharts.jsonl": "InstallFailed", "cluster/validatingwebhookconfigurations.jsonl": "hook.example.com",
 	})
 	h.Stop()
 	appendTo(h.ConfigFile, "tokn: planted-typo\n")
-	check("stopped.tar.gz", map[string]string{"status.txt": "it was stopped", "state.json": "stopped", "config.txt": "tokn: [redacted]", "missing.txt": "cluster/: "})
+	check("stopped.tar.gz", map[string]string{"status.txt": "it was stopped", "state.json": "stopped", "config.txt": "node-name: box", "missing.txt": "cluster/: "})
 	appendTo(h.ConfigFile, "token: [planted-invalid\n")
 	h.Skiff("support", "--data-dir", h.DataDir, filepath.Join(h.Dir, "invalid.tar.gz"))
 	for file, text := range readTarGz(t, filepath.Join(h.Dir, "invalid.tar.gz")) {
@@ -125,7 +136,36 @@ message: it was planted-secret
 ---
 apiVersion: v1
 kind: Pod
-metadata: {name: leaky, annotations: {note: planted-annotation}}
+metadata: {name: command}
+spec: {restartPolicy: Never, containers: [{name: box, image: "skiff.test/box:v1", command: ["planted-command --password planted-word"]}]}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: variable}
+spec: {restartPolicy: Never, containers: [{name: box, image: "skiff.test/box:v1", env: [{name: DSN, value: "planted-before\0planted-after"}]}]}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: path}
+spec:
+  volumes: [{name: data, hostPath: {path: /planted-path, type: Directory}}]
+  containers: [{name: box, image: "skiff.test/box:v1", volumeMounts: [{name: data, mountPath: /planted-mount}]}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: hook}
+webhooks:
+  - name: hook.example.com
+    clientConfig: {url: "https://127.0.0.1:1/planted-hook"}
+    rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [configmaps]}]
+    namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-public}}
+    failurePolicy: Ignore
+    sideEffects: None
+    admissionReviewVersions: [v1]
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: leaky, annotations: {note: planted-annotation}, labels: {name: planted-label}}
 spec:
   restartPolicy: Never
   containers:

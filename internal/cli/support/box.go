@@ -30,16 +30,35 @@ var networkFiles = []string{"/proc/net/route", "/proc/net/ipv6_route", "/proc/ne
 
 func boxReports(o Options) []Report {
 	return []Report{
-		{"skiff.log", o.writeLog},
-		{"state.json", optional(filepath.Join(o.RunDir, "state.json"))},
-		{"data-dir/version.json", optional(filepath.Join(o.DataDir, "version"))},
-		{"data-dir/upgrade.json", optional(filepath.Join(o.DataDir, upgrade.RecordFile))},
-		{"data-dir/stuck.txt", optional(filepath.Join(o.DataDir, "stuck.txt"))},
-		{"box/system.txt", func(_ context.Context, w io.Writer) error { return writeFiles(w, systemFiles) }},
-		{"box/network.txt", writeNetwork},
-		{"box/mounts.txt", o.writeMounts},
-		{"box/kernel.log", writeKernelLog},
+		{"skiff.log", o.writeLog, Text},
+		{"state.json", optional(filepath.Join(o.RunDir, "state.json")), jsonText},
+		{"data-dir/version.json", optional(filepath.Join(o.DataDir, "version")), jsonText},
+		{"data-dir/upgrade.json", optional(filepath.Join(o.DataDir, upgrade.RecordFile)), jsonText},
+		{"data-dir/stuck.txt", optional(filepath.Join(o.DataDir, "stuck.txt")), Verbatim}, // the stacks of goroutines
+		{"box/system.txt", func(_ context.Context, w io.Writer) error { return writeFiles(w, systemFiles) }, Verbatim},
+		{"box/network.txt", writeNetwork, Verbatim},
+		{"box/mounts.txt", o.writeMounts, Text},
+		{"box/kernel.log", writeKernelLog, Text},
 	}
+}
+
+// boxNames returns the names of the box, its kernel, links, disks and directories.
+func boxNames(o Options) []string {
+	var u unix.Utsname
+	_ = unix.Uname(&u) // only fails for a bad pointer
+	names := []string{o.DataDir, o.RunDir, unix.ByteSliceToString(u.Nodename[:]), unix.ByteSliceToString(u.Release[:])}
+	if m, err := datadir.ReadMarker(o.DataDir); err == nil && m != nil {
+		names = append(names, m.Node)
+	}
+	links, _ := net.Interfaces() // without them, the archive has placeholders
+	for _, l := range links {
+		names = append(names, l.Name)
+	}
+	disks, _ := os.ReadDir("/sys/class/block")
+	for _, d := range disks {
+		names = append(names, d.Name())
+	}
+	return names
 }
 
 // optional returns a function that copies a file, if it exists.
@@ -117,11 +136,11 @@ func (o Options) writeMounts(_ context.Context, w io.Writer) error {
 	var s unix.Statfs_t
 	if unix.Statfs(o.DataDir, &s) == nil {
 		mib := func(blocks uint64) uint64 { return blocks * uint64(s.Bsize) >> 20 }
-		fmt.Fprintf(w, "%s: %d of %d MiB and %d of %d inodes are free\n\n", o.DataDir, mib(s.Bavail), mib(s.Blocks), s.Ffree, s.Files)
+		fmt.Fprintf(w, "%s: %dMiB of %dMiB and %d%% of the inodes are free\n\n", o.DataDir, mib(s.Bavail), mib(s.Blocks), 100*s.Ffree/max(s.Files, 1))
 	}
 	mounts, err := mountinfo.GetMounts(nil)
 	for _, m := range mounts {
-		fmt.Fprintln(w, m.Mountpoint, m.FSType, m.Source, m.Options)
+		fmt.Fprintln(w, m.Mountpoint, m.FSType, m.Source, strings.ReplaceAll(m.Options, ",", " "))
 	}
 	return err
 }

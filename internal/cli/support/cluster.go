@@ -21,7 +21,8 @@ import (
 const commonFields = "metadata.name metadata.namespace metadata.uid metadata.labels metadata.generation metadata.creationTimestamp " +
 	"metadata.deletionTimestamp metadata.finalizers metadata.ownerReferences status"
 
-const containerFields = "name image ports resources restartPolicy securityContext volumeMounts"
+const containerFields = "name image ports resources restartPolicy securityContext volumeMounts " +
+	"envFrom.secretRef.name envFrom.configMapRef.name env.valueFrom.secretKeyRef.name env.valueFrom.configMapKeyRef.name"
 
 // collected are the resources in the archive, with the other fields that are collected. Commands,
 // arguments, variables, probes and the settings of volumes often contain passwords.
@@ -30,8 +31,8 @@ var collected = []struct{ path, fields string }{
 	{"/api/v1/namespaces", ""},
 	{"/api/v1/pods", "spec.nodeName spec.nodeSelector spec.affinity spec.tolerations spec.priority spec.hostNetwork spec.dnsPolicy spec.restartPolicy " +
 		"spec.runtimeClassName spec.securityContext spec.resources spec.volumes.name spec.volumes.persistentVolumeClaim " +
+		"spec.volumes.secret.secretName spec.volumes.configMap.name " +
 		below("spec.containers", containerFields) + below("spec.initContainers", containerFields)},
-	{"/api/v1/events", "involvedObject type reason message source count firstTimestamp lastTimestamp eventTime"},
 	{"/api/v1/services", "spec"},
 	{"/api/v1/persistentvolumeclaims", "spec"},
 	{"/api/v1/persistentvolumes", below("spec", "accessModes capacity claimRef nodeAffinity persistentVolumeReclaimPolicy storageClassName volumeMode csi.driver")},
@@ -47,6 +48,8 @@ var collected = []struct{ path, fields string }{
 	{"/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations", webhookFields},
 	{"/apis/helm.cattle.io/v1/helmcharts", below("spec", "version targetNamespace failurePolicy")},
 	{"/apis/upgrade.skiff.io/v1/upgrades", below("spec", "version window agentSelector timeoutSeconds minReadySeconds")},
+	// Events are last, because their messages have the names of all others.
+	{"/api/v1/events", "involvedObject type reason message source count firstTimestamp lastTimestamp eventTime"},
 }
 
 const webhookFields = "webhooks.name webhooks.rules webhooks.failurePolicy webhooks.timeoutSeconds webhooks.clientConfig.service"
@@ -55,7 +58,7 @@ func below(parent, fields string) string {
 	return " " + parent + "." + strings.ReplaceAll(fields, " ", " "+parent+".")
 }
 
-func clusterReports(api rest.Interface) []Report {
+func clusterReports(api rest.Interface, s *sieve) []Report {
 	raw := func(path string) func(context.Context, io.Writer) error {
 		return func(ctx context.Context, w io.Writer) error {
 			body, err := get(ctx, api.Get().AbsPath(path).SetHeader("Accept", "*/*"))
@@ -63,13 +66,13 @@ func clusterReports(api rest.Interface) []Report {
 			return err
 		}
 	}
-	reports := []Report{{"cluster/servers.json", raw(membership.Path)}, {"cluster/metrics.txt", raw("/metrics")}}
+	var reports []Report
 	for _, r := range collected {
 		reports = append(reports, Report{"cluster/" + path.Base(r.path) + ".jsonl", func(ctx context.Context, w io.Writer) error {
-			return each(ctx, api, r.path, func(o map[string]any) error { return writeObject(w, o, commonFields+" "+r.fields) })
-		}})
+			return each(ctx, api, r.path, func(o map[string]any) error { return writeObject(w, s, o, commonFields+" "+r.fields) })
+		}, Verbatim}) // writeObject uses the sieve
 	}
-	return reports
+	return append(reports, Report{"cluster/servers.json", raw(membership.Path), jsonText}, Report{"cluster/metrics.txt", raw("/metrics"), metricsText})
 }
 
 func get(ctx context.Context, request *rest.Request) ([]byte, error) {
@@ -135,8 +138,9 @@ func learnSecrets(ctx context.Context, api rest.Interface, r *redactor) error {
 // quotingEvents are the reasons of events whose messages have the commands or the output of containers.
 var quotingEvents = []string{"Unhealthy", "ProbeWarning", "FailedPostStartHook", "FailedPreStopHook"}
 
-// writeObject writes some fields of an object as a line of JSON, without what containers have said.
-func writeObject(w io.Writer, o map[string]any, fields string) error {
+// writeObject writes some fields of an object as a line of JSON. What containers and charts have said is left out
+// altogether, because none of it is Skiff's, even if it has the same words.
+func writeObject(w io.Writer, s *sieve, o map[string]any, fields string) error {
 	var paths [][]string
 	for field := range strings.FieldsSeq(fields) {
 		paths = append(paths, strings.Split(field, "."))
@@ -149,7 +153,7 @@ func writeObject(w io.Writer, o map[string]any, fields string) error {
 	// YAML would fold long texts, and escapes for HTML would hide the secrets in them as well.
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false)
-	return out.Encode(pick(o, paths))
+	return out.Encode(s.object(pick(o, paths)))
 }
 
 // removeChartMessages removes the messages of a HelmChart and of its events. The errors of templates, of schemas and of the

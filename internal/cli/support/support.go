@@ -3,9 +3,10 @@
 //
 //	err := support.Write(ctx, file, support.Options{DataDir: dir, …})
 //
-// Secrets stay out in two ways. Only listed files and fields are collected, and none of them is meant to hold
-// a secret. Because logs and messages can quote anything, all texts are then searched for the secrets that the
-// box and the cluster know, and for what looks like one.
+// Secrets stay out by two allow lists. Only listed files and fields are collected, and none of them is meant to hold
+// a secret. Because logs and messages can quote anything, all texts then pass through a sieve, which only leaves
+// Skiff's own words, names, and a few harmless shapes. In case a secret is one of these, the texts are also searched
+// for the secrets that the box and the cluster know.
 package support
 
 import (
@@ -29,6 +30,8 @@ type Options struct {
 	Reports []Report
 	// Secrets are texts that must not appear, and SecretFiles files with such texts.
 	Secrets, SecretFiles []string
+	// Names may appear, besides those of the box and of the cluster's objects.
+	Names []string
 	// LogCommand is a line for the shell that prints the log of the service, "" if there is none.
 	LogCommand string
 	// API reads the cluster. If it is nil, NoAPI says why.
@@ -41,6 +44,7 @@ type Report struct {
 	Name string
 	// Write writes its content. What it has written before an error is kept.
 	Write func(context.Context, io.Writer) error
+	Form  Form
 }
 
 const (
@@ -55,27 +59,34 @@ const (
 // Write writes the archive, a compressed tar file. What cannot be collected is not an error: the file
 // missing.txt lists it with the reasons.
 func Write(ctx context.Context, w io.Writer, o Options) error {
+	executable, unmap, err := mapExecutable()
+	if err != nil {
+		return fmt.Errorf("read skiff's own messages: %w", err)
+	}
+	defer unmap()
 	zipped := gzip.NewWriter(w)
-	a := &archive{tar: tar.NewWriter(zipped), redactor: &redactor{}}
+	a := &archive{tar: tar.NewWriter(zipped), redactor: &redactor{}, sieve: newSieve(executable)}
+	a.sieve.allow(append(boxNames(o), o.Names...)...)
 	a.redactor.add(o.Secrets...)
 	a.redactor.addFiles(o.SecretFiles)
 	reports := append(o.Reports, boxReports(o)...)
 	if err := a.learnCluster(ctx, o); err != nil {
 		fmt.Fprintf(&a.missing, "cluster/: %v\n", err)
 	} else {
-		reports = append(reports, clusterReports(o.API)...)
+		reports = append(clusterReports(o.API, a.sieve), reports...) // first, so that the sieve knows the names
 	}
 	for _, r := range reports {
 		if err := errors.Join(a.collect(ctx, r), ctx.Err()); err != nil {
 			return err
 		}
 	}
-	return errors.Join(a.add("missing.txt", a.missing.Bytes()), a.tar.Close(), zipped.Close())
+	return errors.Join(a.add("missing.txt", Text, a.missing.Bytes()), a.tar.Close(), zipped.Close())
 }
 
 type archive struct {
 	tar      *tar.Writer
 	redactor *redactor
+	sieve    *sieve
 	missing  bytes.Buffer
 }
 
@@ -98,6 +109,8 @@ func (a *archive) learnCluster(ctx context.Context, o Options) error {
 func (a *archive) collect(ctx context.Context, r Report) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
+	a.sieve.program.searches = maxSearches
+	a.sieve.allow(r.Name)
 	var content tail
 	if err := r.Write(ctx, &content); err != nil {
 		fmt.Fprintf(&a.missing, "%s: %v\n", r.Name, err)
@@ -105,12 +118,12 @@ func (a *archive) collect(ctx context.Context, r Report) error {
 	if len(content.data) == 0 {
 		return nil
 	}
-	return a.add(r.Name, content.bytes())
+	return a.add(r.Name, r.Form, content.bytes())
 }
 
 // add is the only way into the archive.
-func (a *archive) add(name string, content []byte) error {
-	text := a.redactor.redact(string(content))
+func (a *archive) add(name string, form Form, content []byte) error {
+	text := a.sieve.filter(form, a.redactor.redact(string(content)))
 	if err := a.tar.WriteHeader(&tar.Header{Name: dir + name, Mode: 0o600, Size: int64(len(text)), ModTime: time.Now()}); err != nil {
 		return err
 	}

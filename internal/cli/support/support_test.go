@@ -74,15 +74,15 @@ func TestWriteObject(t *testing.T) {
 		`{"metadata": {"name": "p", "annotations": {"a": "x"}}, "spec": {"containers": [{"name": "c", "args": ["x"]}], "new": "x"},
 		  "status": {"containerStatuses": [{"lastState": {"terminated": {"exitCode": 1, "message": "x"}}, "state": {"waiting": {"reason": "PostStartHookError", "message": "x"}}}]}}`: `{"metadata":{"name":"p"},"spec":{"containers":[{"name":"c"}]},` +
 			`"status":{"containerStatuses":[{"lastState":{"terminated":{"exitCode":1}},"state":{"waiting":{"reason":"PostStartHookError"}}}]}}`,
-		`{"reason": "Unhealthy", "message": "x"}`: `{"reason":"Unhealthy"}`,
-		`{"reason": "Failed", "message": "a&b"}`:  `{"message":"a&b","reason":"Failed"}`,
+		`{"reason": "Unhealthy", "message": "x"}`:      `{"reason":"Unhealthy"}`,
+		`{"reason": "Failed", "message": "not found"}`: `{"message":"not found","reason":"Failed"}`,
 	} {
 		var o map[string]any
 		var got strings.Builder
 		if err := json.Unmarshal([]byte(in), &o); err != nil {
 			t.Fatal(err)
 		}
-		if err := writeObject(&got, o, commonFields+" reason message spec.containers.name"); err != nil || got.String() != want+"\n" {
+		if err := writeObject(&got, ownSieve(t), o, commonFields+" reason message spec.containers.name"); err != nil || got.String() != want+"\n" {
 			t.Errorf("%s%v\nwant %s", got.String(), err, want)
 		}
 	}
