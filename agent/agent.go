@@ -35,6 +35,8 @@ type Agent struct {
 	identity *join.NodeIdentity
 	// info is the cluster information that the node was created with.
 	info clusterinfo.Info
+	// latest is the cluster information that the node has seen last.
+	latest clusterinfo.Info
 	// store caches API objects for when no server can be reached.
 	store     *offline.Store
 	informers informers.Factory
@@ -137,7 +139,7 @@ func (a *Agent) join(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	a.info = a.identity.Info()
+	a.info, a.latest = a.identity.Info(), a.identity.Info()
 	a.observer.Step("joined", time.Since(begin))
 	return nil
 }
@@ -225,6 +227,10 @@ func (a *Agent) addressChanged(ips []netip.Addr) error {
 // clusterChanged applies new cluster information. For other networks or another domain, it restarts the
 // node within this process; containers keep running.
 func (a *Agent) clusterChanged(now clusterinfo.Info) {
+	if now.Distrusts(a.latest) {
+		a.node.TrustChanged()
+	}
+	a.latest = now
 	was := a.info
 	was.Servers, was.NodeMonitorGracePeriod, was.Overlay = now.Servers, now.NodeMonitorGracePeriod, now.Overlay
 	was.ClientCA, was.ServerCA, was.KubeletCA, was.Authorities = now.ClientCA, now.ServerCA, now.KubeletCA, now.Authorities

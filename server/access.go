@@ -28,10 +28,10 @@ func (cp *controlPlane) makeAuthentication(joining authenticator.Token) (err err
 		ServiceAccounts: cp.informers.ServiceAccounts().Lister(), Pods: cp.informers.Pods().Lister(), Nodes: cp.informers.Nodes().Lister(), Client: cp.admin,
 	})
 	cp.users = authn.New(authn.Config{
-		ClientCA: p.Client.Pool, Revoked: cp.revoked, FrontProxyCA: p.FrontProxy.Pool, Audiences: cp.issuer.Audiences(),
+		ClientCA: p.Client.Pool, Revoked: cp.revoked, KnownNode: cp.isKnownNode, FrontProxyCA: p.FrontProxy.Pool, Audiences: cp.issuer.Audiences(),
 		CertificateProofs: !cfg.Disabled("dashboard"), Anonymous: true, AnonymousPaths: cp.external.AnonymousPaths,
 		// External authenticators come last, because they may be slow.
-		Tokens: append([]authenticator.Token{accounts, joining}, cp.external.Tokens...),
+		Tokens: append([]authenticator.Token{cp.unlessLocked(accounts), cp.unlessLocked(joining)}, cp.external.Tokens...),
 	})
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/client-go/kubernetes"
 
 	"skiff/internal/clusterinfo"
 	"skiff/internal/pki"
@@ -33,7 +34,8 @@ func (cp *controlPlane) makeCARotation() {
 	cp.caRotation = carotation.New(carotation.Config{
 		Store: cp.state.store, PKI: cp.state.pki, Server: cp.cfg.NodeName, Names: cp.serving.Names,
 		Members: membersOf(cp.state.store), Nodes: cp.nodesAuthorities, Changed: cp.caRotated,
-		EndTokens: cp.endTokens, Logger: slog.Default(),
+		EndTokens:   func(ctx context.Context) error { return cp.endTokens(ctx, cp.admin) },
+		Passphrases: cp.cfg.Backup.Fingerprints, Leaving: cp.leaveKeys, Logger: slog.Default(),
 	})
 }
 
@@ -55,6 +57,11 @@ var errCAChanged = errors.New("the cluster's CAs have changed")
 
 // caRotated updates the components that do not reload the CAs themselves.
 func (cp *controlPlane) caRotated(phase carotation.Phase) {
+	if phase == carotation.Locking {
+		// This comes first, so that no request that was authenticated with the old keys gets a token of the new one.
+		cp.api.DisconnectAll()
+		cp.state.network.CloseUntrusted()
+	}
 	keys := cp.state.pki.AccountKeys()
 	err := cp.issuer.SetKeys(keys.Sign, keys.Others)
 	if err == nil {
@@ -72,12 +79,15 @@ func (cp *controlPlane) caRotated(phase carotation.Phase) {
 		cp.api.Disconnect(context.Background(), "", cp.checkTrusted)
 		cp.state.network.CloseUntrusted()
 	}
+	if cp.node != nil && (phase == carotation.Retired || phase == carotation.Locking) {
+		cp.node.TrustChanged()
+	}
 }
 
 // endTokens deletes all join tokens, because anybody who had access to a server's disk may know
 // them.
-func (cp *controlPlane) endTokens(ctx context.Context) error {
-	if err := join.DeleteAgentTokens(ctx, cp.admin); err != nil {
+func (cp *controlPlane) endTokens(ctx context.Context, client kubernetes.Interface) error {
+	if err := join.DeleteAgentTokens(ctx, client); err != nil {
 		return err
 	}
 	return (&join.ServerTokens{Store: cp.state.store, Now: time.Now}).DeleteAll(ctx)

@@ -309,7 +309,7 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		token.KeysPath:       published.Keys(),
 		join.AuthoritiesPath: join.Authorities(authority.History),
 
-		join.ServersPath:      join.ServerJoinHandler(join.ServerJoinConfig{Tokens: servers, Agents: agents, Common: cp.common, Admit: cp.admission().Admit}),
+		join.ServersPath:      cp.unlessReplacing(join.ServerJoinHandler(join.ServerJoinConfig{Tokens: servers, Agents: agents, Common: cp.common, Admit: cp.admission().Admit})),
 		join.ServerTokensPath: servers.Admin(authority.Hash),
 		tunnelproto.Path:      cp.tunnels,
 		networkpolicy.Path:    cp.policyFeed,
@@ -324,6 +324,7 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		backup.Path:                cp.backup(),
 		SettingsPath:               adminapi.Handler(cp.settings),
 		carotation.Path:            cp.caRotation,
+		carotation.ReplacePath:     cp.caRotation,
 		encryption.Path:            cp.state.keys.Handler(func(r schema.GroupResource) bool { _, ok := cp.objects(r); return ok }),
 		encryption.RecoveryKeyPath: http.HandlerFunc(cp.state.keys.ServeRecoveryKey),
 	}
@@ -333,7 +334,7 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 func (cp *controlPlane) backup() *backup.Server {
 	return &backup.Server{
 		Node: cp.cfg.NodeName, DataDir: cp.cfg.DataDir, Address: cp.addrs.hostPort, ConfigFile: cp.cfg.ConfigFile, Options: cp.cfg.Backup,
-		PKI: cp.state.pki, Store: cp.state.store, Common: func() any { return cp.common() },
+		PKI: cp.state.pki, Store: cp.state.store, Common: func() any { return cp.common() }, Check: cp.caRotation.CheckNotReplacing,
 	}
 }
 

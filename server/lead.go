@@ -22,7 +22,6 @@ import (
 	"skiff/server/authz/bootstrap"
 	"skiff/server/controllers"
 	clusterinfocontroller "skiff/server/controllers/clusterinfopublisher"
-	certificatecontroller "skiff/server/controllers/csrsigning"
 	"skiff/server/controllers/kubernetesservice"
 	"skiff/server/controllers/nodeipam"
 	"skiff/server/crd"
@@ -86,6 +85,7 @@ func (l leader) runTerm(term, server context.Context, begun func()) error {
 	group.Go(func() error { return l.awaitCAChange(ctx) })
 	group.Go(func() error { l.api.Registry().Reap(ctx, slog.Default()); return nil })
 	group.Go(func() error { l.state.keys.Converge(ctx); return nil })
+	group.Go(func() error { l.caRotation.Conclude(ctx, l.revokeStored); return nil })
 	group.Go(func() error { return l.runDefinitionControllers(ctx) })
 	if !l.cfg.Disabled("scheduler") {
 		s, err := l.newScheduler()
@@ -149,9 +149,9 @@ func (l leader) newControllers(startInformers func(context.Context), usage *crd.
 		Client: clientset, Metadata: meta, Informers: l.informers, StartInformers: startInformers, Events: l.events, Clock: clock.RealClock{}, Logger: slog.Default(),
 		Helm: l.helm(), HasOwnHelmDefinition: l.hasOwnHelmDefinition,
 		RootCA:           l.state.pki.Server.PEM,
-		SignToken:        l.issuer.IssueLegacy,
+		SignToken:        l.signLegacyToken,
 		IsTokenPermanent: l.issuer.HasPermanentKey,
-		Certificates:     certificatecontroller.Config{Client: l.state.pki.Client, Serving: l.state.pki.Kubelet},
+		Certificates:     l.signers(),
 		// Upstream's default: pods that ended are kept for their logs.
 		TerminatedPodGCThreshold: 12500,
 		NodeLifecycle:            cfg.NodeLoss.lifecycle(),

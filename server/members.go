@@ -17,7 +17,7 @@ import (
 // admission returns the configuration that decides which machines may join as servers.
 func (cp *controlPlane) admission() membership.Admission {
 	return membership.Admission{
-		Store: cp.state.store, Keys: cp.state.keys, Identities: cp.state.pki.Shared, Common: cp.common, Servers: cp.servers,
+		Store: cp.state.store, Keys: cp.state.keys, Identities: cp.sharedIdentities, Common: cp.common, Servers: cp.servers,
 		NodeIsReady: cp.nodeIsReady, IsOtherBox: cp.isOtherBox, Self: cp.cfg.NodeName,
 	}
 }

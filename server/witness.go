@@ -68,7 +68,7 @@ func witnessAuthorities(cfg Config, s *state) *carotation.Manager {
 		Store: s.store, PKI: s.pki, Server: cfg.NodeName, Names: func() pki.Names { return pki.Names{} },
 		Members: membersOf(s.store), Nodes: func() map[string]string { return nil },
 		Changed: func(phase carotation.Phase) {
-			if phase == carotation.Retired {
+			if phase == carotation.Retired || phase == carotation.Locking {
 				s.network.CloseUntrusted()
 			}
 		},

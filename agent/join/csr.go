@@ -18,6 +18,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
 	certificatesclient "k8s.io/client-go/kubernetes/typed/certificates/v1"
 	"k8s.io/client-go/util/cert"
@@ -116,6 +117,9 @@ func waitForChange(ctx context.Context, requests certificatesclient.CertificateS
 				return csr, err
 			}
 			return now, nil
+		}
+		if event.Type == watch.Deleted {
+			return csr, errors.New("it was deleted")
 		}
 		if now, ok := event.Object.(*certificatesv1.CertificateSigningRequest); ok {
 			return now, nil

@@ -57,6 +57,15 @@ func (k *Kubelet) DialAPI(ctx context.Context) (net.Conn, error) {
 	return (&net.Dialer{}).DialContext(ctx, "tcp", addr.String())
 }
 
+// TrustChanged gives the pods new tokens, and makes the clients of the node's API authenticate again, because the
+// cluster no longer trusts a CA or a key.
+func (k *Kubelet) TrustChanged() {
+	if handler := k.api.handler.Load(); handler != nil {
+		handler.DropClients()
+	}
+	k.pods.RenewTokens()
+}
+
 // run serves the API until ctx is canceled.
 func (a *apiServer) run(ctx context.Context, cfg Config, conf api.Config, events *events) error {
 	handler := api.New(conf)

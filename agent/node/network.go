@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"path/filepath"
 	"strconv"
 	"sync"
 
@@ -53,7 +52,7 @@ func (n *Node) makeOverlay(factory informers.Factory) error {
 	n.overlay, err = overlay.New(overlay.Config{
 		NodeName: n.cfg.Kubelet.NodeName, Mode: mode, Link: in.Overlay(), MTU: n.cfg.MTU,
 		ClusterCIDRs: n.cfg.Proxy.PodCIDRs, ServiceCIDRs: n.cfg.Proxy.ServiceCIDRs,
-		KeyFile: filepath.Join(n.cfg.DataDir, "agent", "wireguard.key"), PublishKey: n.publishKey, PublishMTU: n.publishMTU,
+		KeyFile: overlayKeyFile(n.cfg.DataDir), PublishKey: n.publishKey, PublishMTU: n.publishMTU,
 		OnMTU: n.adoptMTU, OnNarrower: n.deps.Reconnect, OnProblem: n.tellProblem, OnNetworkChange: n.networkChanged, Logger: n.cfg.Logger,
 	}, factory.Nodes().Informer())
 	return err

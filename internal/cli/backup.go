@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"skiff/internal/atomicfile"
+	"skiff/internal/datadir"
 	"skiff/internal/mounts"
 	"skiff/internal/pki"
 	"skiff/internal/printable"
@@ -185,7 +186,11 @@ func printPassphrase(c *cli.Context) error {
 func openingPassphrases(c *cli.Context, dir string) ([]string, error) {
 	if file := c.String("backup-passphrase-file"); file != "" {
 		passphrase, err := pki.ReadPassphrase(file)
-		return []string{passphrase}, err
+		if ended, _ := pki.HasEnded(datadir.PKI(dir), passphrase); !ended { // otherwise, the setting is for older backups
+			return []string{passphrase}, err
+		}
+		regular, err := backup.Passphrase(dir)
+		return []string{passphrase, regular}, err
 	}
 	kept := backup.KeptPassphrases(dir)
 	passphrase, err := backup.Passphrase(dir)
@@ -223,6 +228,9 @@ func openBackup(c *cli.Context, dir string) (_ *backup.Archive, close func() err
 	}
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", name, err), r.Close())
+	}
+	if current, _ := pki.ReadHash(datadir.PKI(dir)); current != archive.Header.Authority && pki.IsCluster(datadir.PKI(dir), archive.Header.Authority) {
+		fmt.Fprintln(c.App.ErrWriter, "skiff: this backup has CAs and keys that were replaced since, and a restore brings them back. If they were stolen, run `skiff certificate replace-all` right after it")
 	}
 	return archive, r.Close, nil
 }

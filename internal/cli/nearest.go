@@ -8,7 +8,7 @@ import (
 
 // destructive are commands and flags that delete or replace something, or switch off a protection. They
 // are never suggested, because somebody may follow a suggestion without reading on.
-var destructive = []string{"uninstall", "killall", "delete-data", "remove", "delete", "restore", "rotate", "rotate-ca", "recover", "force", "finish", "yes"}
+var destructive = []string{"uninstall", "killall", "delete-data", "remove", "delete", "restore", "rotate", "rotate-ca", "replace-all", "recover", "force", "finish", "yes"}
 
 func didYouMean(name string, candidates []string) string {
 	return suggestion(name, candidates, func(c string) string { return c })

@@ -326,7 +326,7 @@ func (j *rejoin) dropCredentials() {
 	if others, err := pki.HasOthers(j.was.Kubeconfig); j.was.Kubeconfig != "" && err == nil && !others {
 		_ = os.Remove(j.was.Kubeconfig) // if it stays, it only does not work
 	}
-	j.notes = append(j.notes, "That directory has the keys of the cluster's CAs. If this box is trusted less from now on, run on a server: skiff certificate rotate-ca")
+	j.notes = append(j.notes, "That directory has the keys of the cluster's CAs. If this box is trusted less from now on, run on a server: skiff certificate replace-all")
 }
 
 // resumeDemotion finishes the change from a server to an agent that was interrupted when the cluster may

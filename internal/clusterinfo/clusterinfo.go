@@ -71,6 +71,17 @@ type Info struct {
 	Authorities string
 }
 
+// Distrusts reports whether a CA for clients or servers in earlier is missing in i.
+func (i Info) Distrusts(earlier Info) bool {
+	trusted := string(i.ClientCA) + string(i.ServerCA)
+	for ca := range strings.SplitSeq(string(earlier.ClientCA)+string(earlier.ServerCA), "-----BEGIN") {
+		if !strings.Contains(trusted, ca) {
+			return true
+		}
+	}
+	return false
+}
+
 // AuthoritiesAnnotation is the annotation with which a Node reports the Info.Authorities that it
 // has adopted.
 const AuthoritiesAnnotation = "skiff/authorities"

@@ -28,6 +28,7 @@ var state = slices.Concat(
 	in("kubelet", "pods", "plugins", "plugins_registry", "device-plugins", "pod-resources"),
 	in(PKIDir, "server-ca.crt", "server-ca.key", "client-ca.crt", "client-ca.key", "front-proxy-ca.crt", "front-proxy-ca.key", "peer-ca.crt", "peer-ca.key",
 		"kubelet-serving-ca.crt", "kubelet-serving-ca.key", "service-account.key", "cluster.secret", "former-authorities", "replacing.json",
+		"lockdown", "ended-passphrases", "handover.key",
 		"admin.pem", "apiserver.pem", "apiserver-kubelet-client.pem", "front-proxy-client.pem", "peer.pem", "kubelet-client.pem", "kubelet-serving.pem"),
 	in(StoreDir, "identity.json", "etcd.json", "branches.json", "lock", "purged", "seed.state",
 		"state/state.db", "state/state.db.new", "state/state.db.next", "state/mark.json",

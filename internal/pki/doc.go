@@ -46,6 +46,8 @@
 // has signed, so that a client that only knows the old CA accepts them. A CA's .crt file has its
 // own certificate first, then other trusted ones, and then those signed by former CAs.
 //
+// After a theft, NewReplacement creates steps in which the old CAs are never trusted beside the new ones.
+//
 // # Files
 //
 // Config.Dir (0700) contains server-ca.crt and .key, client-ca.*, front-proxy-ca.*, peer-ca.*,

@@ -1,8 +1,15 @@
 package pki
 
 import (
+	"crypto/pbkdf2"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -17,4 +24,19 @@ func ReadPassphrase(file string) (string, error) {
 		return "", fmt.Errorf("%s is empty", file)
 	}
 	return text, nil
+}
+
+// FingerprintPassphrase identifies a passphrase. It is slow, because people choose passphrases that can be guessed.
+func FingerprintPassphrase(text string) string {
+	sum, _ := pbkdf2.Key(sha256.New, text, []byte("skiff ended passphrase"), 200_000, sha256.Size) // only fails for other sizes
+	return hex.EncodeToString(sum)
+}
+
+// HasEnded reports whether a server used the passphrase when the keys of the cluster in dir were replaced after a theft.
+func HasEnded(dir, passphrase string) (bool, error) {
+	text, err := os.ReadFile(filepath.Join(dir, endedFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return len(text) > 0 && slices.Contains(strings.Fields(string(text)), FingerprintPassphrase(passphrase)), err
 }

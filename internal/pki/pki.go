@@ -46,6 +46,7 @@ type PKI struct {
 	Peer *Authority
 
 	accountKeys atomic.Pointer[AccountKeys]
+	lockdown    atomic.Pointer[Lockdown]
 	// sharing is held while the files that all servers share are read or replaced.
 	sharing sync.RWMutex
 
@@ -88,6 +89,7 @@ func Open(cfg Config) (*PKI, error) {
 		g.Go(open(&p.Kubelet, cfg.Dir, kubeletCA))
 	}
 	g.Go(p.openAccountKeys)
+	g.Go(p.openLockdown)
 	err = g.Wait()
 	if err == nil && !fresh {
 		p.Kubelet, err = openKubeletAuthority(cfg.Dir)
@@ -110,6 +112,9 @@ const (
 	// formerFile the hashes of replaced server CAs.
 	clusterSecretFile = "cluster.secret"
 	formerFile        = "former-authorities"
+	// lockdownFile stores the Lockdown, endedFile the fingerprints of stolen passphrases.
+	lockdownFile = "lockdown"
+	endedFile    = "ended-passphrases"
 )
 
 // authorities returns all CAs of p by name.

@@ -67,6 +67,7 @@ func (p *PKI) replace(files map[string][]byte) error {
 	if err := finishReplacing(p.dir); err != nil {
 		return err
 	}
+	p.setLockdown(files[lockdownFile]) // first, so that whoever has used a new key sees it
 	for name, a := range p.authorities() {
 		a.state.Store(states[name])
 	}

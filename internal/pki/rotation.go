@@ -87,6 +87,9 @@ const maxChain = 2
 // rotations are always removed.
 func Retire(files map[string][]byte, until time.Time) (map[string][]byte, error) {
 	left := maps.Clone(files)
+	if _, has := left[lockdownFile]; has {
+		left[lockdownFile] = []byte(NoLockdown)
+	}
 	for _, name := range authorities {
 		_, certs, err := decodePEM(files[name+".crt"])
 		if err != nil || len(certs) == 0 {

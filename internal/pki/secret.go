@@ -17,7 +17,7 @@ import (
 
 // Secret returns a secret for a purpose, which is known only to the servers of the cluster whose
 // identities are in dir. It has 160 random bits, encoded as lower-case letters and digits, and
-// never changes.
+// only changes with a Replacement.
 func Secret(dir, purpose string) (string, error) {
 	secret, err := secretIn(dir, purpose, 20)
 	if err != nil {
@@ -29,11 +29,18 @@ func Secret(dir, purpose string) (string, error) {
 // Secret is like the function Secret, but returns 32 bytes.
 func (p *PKI) Secret(purpose string) ([]byte, error) { return secretIn(p.dir, purpose, 32) }
 
+// SecretFrom returns what PKI.Secret will return once the cluster's secret is that of a Replacement.
+func SecretFrom(root []byte, purpose string) ([]byte, error) { return expand(root, purpose, 32) }
+
 func secretIn(dir, purpose string, size int) ([]byte, error) {
 	root, err := clusterSecret(dir)
 	if err != nil {
 		return nil, err
 	}
+	return expand(root, purpose, size)
+}
+
+func expand(root []byte, purpose string, size int) ([]byte, error) {
 	secret, err := hkdf.Expand(sha256.New, root, "skiff "+purpose, size)
 	if err != nil {
 		return nil, fmt.Errorf("derive a secret: %w", err)

@@ -19,7 +19,7 @@ var authorities = []string{kubeletCA, clientCA, frontProxyCA, peerCA, serverCA}
 
 // sharedFiles are the files that all servers of a cluster share.
 var sharedFiles = func() []string {
-	files := []string{clusterSecretFile, formerFile, serviceAccountKey}
+	files := []string{clusterSecretFile, formerFile, lockdownFile, endedFile, serviceAccountKey}
 	for _, name := range authorities {
 		files = append(files, name+".key", name+".crt")
 	}
@@ -28,7 +28,7 @@ var sharedFiles = func() []string {
 
 // optionalFiles are the files that clusters of earlier versions, or with their first CAs, do not
 // have.
-var optionalFiles = []string{clusterSecretFile, formerFile, kubeletCA + ".key", kubeletCA + ".crt"}
+var optionalFiles = []string{clusterSecretFile, formerFile, lockdownFile, endedFile, kubeletCA + ".key", kubeletCA + ".crt"}
 
 // Shared returns the files of p that another server of the cluster needs, by name, for
 // InstallShared. They give full control over the cluster.

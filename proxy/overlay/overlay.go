@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -62,6 +63,8 @@ type Overlay struct {
 	known  map[string]Node
 	wanted Mode
 	wake   chan struct{}
+	// staleKey is set if the key file must be read again.
+	staleKey atomic.Bool
 
 	// These are used only by the loop:
 	mode     Mode
@@ -176,7 +179,7 @@ func (o *Overlay) loop(ctx context.Context, events <-chan event, ready func()) e
 // if their state is unknown.
 func (o *Overlay) sync(ctx context.Context) error {
 	self, others := o.snapshot()
-	unable := o.applyMode()
+	unable := errors.Join(o.applyKey(), o.applyMode())
 	if o.have == nil {
 		have, underlay, err := o.kernel.Read()
 		if err != nil {

@@ -94,6 +94,28 @@ func (o *Overlay) publish(ctx context.Context, self Node) error {
 	return err
 }
 
+// ReloadKey reads Config.KeyFile again asynchronously, and creates it if it is missing.
+func (o *Overlay) ReloadKey() {
+	o.staleKey.Store(true)
+	o.trigger()
+}
+
+// applyKey carries out ReloadKey.
+func (o *Overlay) applyKey() error {
+	t, ok := o.kernel.(*kernelTables)
+	if !o.staleKey.Swap(false) || !ok || t.wg == nil {
+		return nil
+	}
+	if err := t.readKey(o.cfg.KeyFile); err != nil {
+		o.staleKey.Store(true)
+		return err
+	}
+	if o.mode == WireGuard {
+		o.publicKey = t.private.PublicKey().String()
+	}
+	return nil
+}
+
 // readKey reads this node's private key from a file, which it creates if necessary.
 func (k *kernelTables) readKey(path string) error {
 	private, err := privateKey(path)

@@ -27,7 +27,7 @@ type acceptor struct {
 	// conf is nil for plain HTTP.
 	conf *tls.Config
 	log  *slog.Logger
-	// clients tracks the connections of clients that presented a certificate.
+	// clients tracks the connections of clients.
 	clients *clientConns
 	// members bounds the connections with a certificate signed by authorities, the cluster's client
 	// CAs, and strangers all others. So a flood from the network does not displace nodes.
@@ -148,6 +148,7 @@ func (a *acceptor) handshake(raw *connection, counted *connlimit.Conn) {
 		counted.Move(a.members)
 	}
 	if serve := a.protocols[state.NegotiatedProtocol]; serve != nil {
+		raw.untrack() // the handler decides whom it trusts
 		serve(conn)
 	} else {
 		a.deliver(counted.HTTP(conn), nil)

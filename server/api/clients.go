@@ -3,9 +3,11 @@ package api
 import (
 	"context"
 	"crypto/x509"
+	"maps"
 	"net"
 	"net/http"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -23,20 +25,30 @@ func (s *Server) Disconnect(ctx context.Context, user string, revoked func(conte
 	}
 }
 
-// clientConns tracks the open connections of clients that presented a certificate. Hijacked ones,
+// DisconnectAll closes all connections, also those of clients with tokens.
+func (s *Server) DisconnectAll() {
+	s.clients.mu.Lock()
+	all := slices.Collect(maps.Keys(s.clients.open))
+	s.clients.mu.Unlock()
+	for _, conn := range all {
+		_ = conn.Close() // the client connects again
+	}
+}
+
+// clientConns tracks the open connections of clients after their handshake. Hijacked ones,
 // such as those of tunnels, are tracked until they are closed.
 type clientConns struct {
 	mu   sync.Mutex
 	open map[*connection]struct{}
 }
 
-// byUser returns the connections whose certificate has this common name, or all connections if user
+// byUser returns the connections whose certificate has this common name, or all that have one if user
 // is empty.
 func (c *clientConns) byUser(user string) (list []*connection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for conn := range c.open {
-		if user == "" || conn.cert.Subject.CommonName == user {
+		if conn.cert != nil && (user == "" || conn.cert.Subject.CommonName == user) {
 			list = append(list, conn)
 		}
 	}
@@ -82,25 +94,28 @@ func (c *connection) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// recordCertificates stores the certificate that the client presented.
+// recordCertificates stores the certificate that the client presented, if any, and tracks the connection.
 func (c *connection) recordCertificates(chain []*x509.Certificate) {
-	if len(chain) == 0 {
-		return
-	}
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
-	c.cert = chain[0]
+	if len(chain) > 0 {
+		c.cert = chain[0]
+	}
 	if c.all.open == nil {
 		c.all.open = map[*connection]struct{}{}
 	}
 	c.all.open[c] = struct{}{}
 }
 
+func (c *connection) untrack() {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	delete(c.all.open, c)
+}
+
 // Close implements net.Conn.
 func (c *connection) Close() error {
-	c.all.mu.Lock()
-	delete(c.all.open, c)
-	c.all.mu.Unlock()
+	c.untrack()
 	return c.Conn.Close()
 }
 

@@ -39,6 +39,9 @@ type Config struct {
 	// an *errors.StatusError. It is called for each request. nil means that no certificate is
 	// revoked.
 	Revoked func(context.Context, *x509.Certificate) error
+	// KnownNode reports whether a certificate that ClientCA does not verify identifies the node in its common name
+	// nevertheless. nil means that none does.
+	KnownNode func(context.Context, *x509.Certificate) bool
 	// CertificateProofs also accepts client certificates in tokens that are signed with their keys, which the
 	// dashboard makes.
 	CertificateProofs bool
@@ -87,6 +90,9 @@ func New(cfg Config) *Authenticator {
 	if cfg.ClientCA != nil {
 		certificates := newClientCertificate(cfg.ClientCA, cfg.Now, cfg.Revoked, a.lifetimes)
 		a.requests = append(a.requests, certificates)
+		if cfg.KnownNode != nil {
+			a.requests = append(a.requests, knownNode(cfg.KnownNode))
+		}
 		if cfg.CertificateProofs {
 			a.tokens = append(tokens{certificateProof{certificates}}, a.tokens...)
 		}

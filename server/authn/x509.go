@@ -58,6 +58,16 @@ func (c clientCertificate) AuthenticateRequest(req *http.Request) (*authenticato
 	return &authenticator.Response{User: u}, true, nil
 }
 
+// knownNode authenticates nodes by Config.KnownNode. Nobody vouches for the groups in such a certificate.
+type knownNode func(context.Context, *x509.Certificate) bool
+
+func (known knownNode) AuthenticateRequest(req *http.Request) (*authenticator.Response, bool, error) {
+	if req.TLS == nil || len(req.TLS.PeerCertificates) == 0 || !known(req.Context(), req.TLS.PeerCertificates[0]) {
+		return nil, false, nil
+	}
+	return &authenticator.Response{User: &user.DefaultInfo{Name: req.TLS.PeerCertificates[0].Subject.CommonName, Groups: []string{user.NodesGroup}}}, true, nil
+}
+
 // verifier verifies chains of client certificates. It caches valid ones, because all requests on a
 // connection have the same certificate, and verification costs more than most requests.
 type verifier struct {

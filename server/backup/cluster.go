@@ -57,6 +57,8 @@ type Server struct {
 	Store      Store
 	// Common returns the settings that all servers share, for servers that join later.
 	Common func() any
+	// Check returns an error while no backup may be made.
+	Check func() error
 }
 
 // Scheduler returns the scheduler of regular backups, nil if they are disabled.
@@ -103,17 +105,21 @@ func (s *Server) scheduler() (*Scheduler, error) {
 // prepare returns a function that writes an archive. An empty passphrase stands for that of regular
 // backups.
 func (s *Server) prepare(passphrase string) (write func(context.Context, io.Writer) error, err error) {
-	if passphrase == "" {
-		passphrase = s.Options.passphrase
-	}
-	if passphrase == "" {
-		if passphrase, err = clusterPassphrase(s.DataDir); err != nil {
-			return nil, err
-		}
-	}
+	// The files come first, so that the passphrase is not older than the keys.
 	contents, err := s.files()
-	if err != nil {
+	if err = errors.Join(err, s.Check()); err != nil {
 		return nil, fmt.Errorf("back up: %w", err)
+	}
+	if passphrase == "" {
+		passphrase, err = regularPassphrase(s.DataDir, s.Options.passphrase)
+		if err == nil && s.Options.passphrase != "" && passphrase != s.Options.passphrase {
+			slog.Warn("the backup gets the passphrase that `skiff backup passphrase` prints, because a thief may know the one in this file: replace it, and restart skiff", "path", s.Options.PassphraseFile)
+		}
+	} else {
+		err = checkNotEnded(s.DataDir, passphrase)
+	}
+	if err != nil {
+		return nil, err
 	}
 	return func(ctx context.Context, w io.Writer) error {
 		return Write(w, passphrase, Contents{
@@ -123,7 +129,7 @@ func (s *Server) prepare(passphrase string) (write func(context.Context, io.Writ
 				if _, err := s.Store.Backup(ctx, w); err != nil {
 					return err
 				}
-				return s.checkKey(contents[datadir.EncryptionKeyFile])
+				return errors.Join(s.checkKey(contents[datadir.EncryptionKeyFile]), s.Check())
 			},
 		})
 	}, nil
@@ -200,6 +206,8 @@ const Path = "/skiff/v1/backup"
 type Request struct {
 	// Passphrase encrypts the backup; "" stands for the passphrase of regular backups.
 	Passphrase string `json:"passphrase,omitempty"`
+	// Keep adds the backup to the regular ones instead. The response is its location.
+	Keep bool `json:"keep,omitempty"`
 }
 
 // ServeHTTP serves Path. The response to a POST is an archive.
@@ -215,6 +223,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		adminapi.WriteError(w, err)
+		return
+	}
+	if request.Keep {
+		adminapi.Handler(func(r *http.Request) (any, error) { return s.Save(context.WithoutCancel(r.Context())) }).ServeHTTP(w, r)
 		return
 	}
 	write, err := s.prepare(request.Passphrase)

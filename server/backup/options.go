@@ -73,13 +73,45 @@ func Passphrase(dataDir string) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("the server was started with --backup-passphrase-file %s: %w", m.BackupPassphraseFile, err)
 		}
-		return passphrase, nil
+		return regularPassphrase(dataDir, passphrase)
 	}
 	passphrase, err := clusterPassphrase(dataDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("%s contains no cluster, run this on a server: %w", dataDir, err)
 	}
 	return passphrase, err
+}
+
+// Fingerprints returns those of the user's passphrase, as the server has read it and as it is in the file now.
+func (o *Options) Fingerprints() (list []string) {
+	if o.passphrase == "" {
+		return nil
+	}
+	if now, err := pki.ReadPassphrase(o.PassphraseFile); err == nil && now != o.passphrase {
+		list = append(list, pki.FingerprintPassphrase(now))
+	}
+	return append(list, pki.FingerprintPassphrase(o.passphrase))
+}
+
+// errEnded is the error for a passphrase that a thief may know.
+var errEnded = errors.New("this passphrase was in use when the cluster's keys were replaced after a theft: choose another one, or remove the setting backup-passphrase-file")
+
+func checkNotEnded(dataDir, passphrase string) error {
+	ended, err := pki.HasEnded(datadir.PKI(dataDir), passphrase)
+	if ended {
+		return errEnded
+	}
+	return err
+}
+
+// regularPassphrase returns the user's passphrase, unless there is none or a thief may know it.
+func regularPassphrase(dataDir, users string) (string, error) {
+	if users != "" {
+		if err := checkNotEnded(dataDir, users); !errors.Is(err, errEnded) {
+			return users, err
+		}
+	}
+	return clusterPassphrase(dataDir)
 }
 
 // clusterPassphrase returns the default passphrase for backups. All servers of the cluster have the

@@ -15,7 +15,7 @@ import (
 )
 
 // KeepPassphrase stores the default passphrase of the cluster in dataDir, which is derived from keys that are about to be
-// deleted. It is not stored with the backups, because those may be on a shared disk. Without keys, it does nothing.
+// deleted or replaced. It is not stored with the backups, because those may be on a shared disk. Without keys, it does nothing.
 func KeepPassphrase(dataDir string) error {
 	passphrase, err := clusterPassphrase(dataDir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -35,8 +35,13 @@ func KeepPassphrase(dataDir string) error {
 }
 
 // KeptPassphrases returns the passphrases of the clusters that dataDir has had before: what KeepPassphrase has stored, and
-// those of the state that a restore or a rejoin has replaced.
+// those of the state that a restore or a rejoin has replaced. The user's own is among them if it is no longer used.
 func KeptPassphrases(dataDir string) (passphrases []string) {
+	if m, err := datadir.ReadMarker(dataDir); err == nil && m != nil && m.BackupPassphraseFile != "" {
+		if users, err := pki.ReadPassphrase(m.BackupPassphraseFile); err == nil && checkNotEnded(dataDir, users) != nil {
+			passphrases = append(passphrases, users)
+		}
+	}
 	for _, name := range datadir.Saved(dataDir) {
 		read := clusterPassphrase
 		if filepath.Dir(name) == datadir.PassphrasesDir {

@@ -19,4 +19,15 @@
 //
 // No leader is needed: any server takes the next step, and the store lets only one of them do so. A
 // server that was away or crashed continues with what the store contains.
+//
+// After a theft, there must be no time in which the old keys lead to the new ones
+// (docs/adr/0061-after-a-theft.md):
+//
+//	ReplaceAll ──► preparing: each server makes a key with which it receives the new ones
+//	                   │ each step waits for all servers
+//	                   ▼
+//	               locking: three steps, which lock out the clients of the old keys, and then the peers
+//	                   │ Conclude, on the leader: the credentials in the store are revoked
+//	                   ▼
+//	               replaced: tokens are accepted, and requests are signed again
 package carotation

@@ -14,6 +14,10 @@ import (
 // StatusResponse), and start or finish one (POST, with a Request).
 const Path = "/skiff/v1/authorities"
 
+// ReplacePath is the path at which administrators start the replacement of all keys (POST). Earlier versions do not
+// serve it, so they cannot mistake that for a rotation.
+const ReplacePath = Path + "/replace-all"
+
 // Request requests the next step of a rotation.
 type Request struct {
 	// Finish retires the former CAs. Otherwise, a new rotation starts.
@@ -30,16 +34,18 @@ type StatusResponse struct {
 	Certificates []pki.Leaf `json:"certificates"`
 }
 
-// ServeHTTP serves Path.
+// ServeHTTP serves Path and ReplacePath.
 func (m *Manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	adminapi.Handler(m.answer).ServeHTTP(w, r)
 }
 
 func (m *Manager) answer(r *http.Request) (any, error) {
 	var err error
-	switch r.Method {
-	case http.MethodGet:
-	case http.MethodPost:
+	switch {
+	case r.Method == http.MethodGet:
+	case r.Method == http.MethodPost && r.URL.Path == ReplacePath:
+		err = m.ReplaceAll(r.Context())
+	case r.Method == http.MethodPost:
 		var request Request
 		if err := adminapi.Decode(r, &request); err != nil {
 			return nil, err

@@ -2,6 +2,7 @@ package carotation
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -28,7 +29,11 @@ type Config struct {
 	Changed func(Phase)
 	// EndTokens deletes all join tokens.
 	EndTokens func(context.Context) error
-	Logger    *slog.Logger
+	// Passphrases returns the fingerprints of the passphrases on this server that end with a replacement, and
+	// Leaving is called before the server gets the keys of one. Both may be nil.
+	Passphrases func() []string
+	Leaving     func() error
+	Logger      *slog.Logger
 }
 
 // Manager keeps a server's CAs and certificates in line with the rotation that is recorded in the
@@ -36,6 +41,7 @@ type Config struct {
 type Manager struct {
 	cfg        Config
 	generation atomic.Int64
+	preparing  atomic.Bool
 	// turn serializes apply.
 	turn sync.Mutex
 	// look wakes Run.
@@ -70,7 +76,11 @@ func (m *Manager) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if err := m.follow(ctx); err != nil && ctx.Err() == nil {
 			m.cfg.Logger.Debug("cannot update the CAs yet, retrying", "err", err)
-			sleep(ctx, retryPause)
+			pause := retryPause
+			if m.CheckNotReplacing() != nil {
+				pause = concludePause // the steps close the connections between servers, and pods wait
+			}
+			sleep(ctx, pause)
 		}
 	}
 	return nil
@@ -134,7 +144,10 @@ func (m *Manager) step(ctx context.Context) (time.Duration, error) {
 	}
 	all, err := m.records(ctx)
 	if err == nil {
-		err = m.writeRecord(ctx, all)
+		err = m.writeRecord(ctx, p, all)
+	}
+	if err == nil && p.Phase.IsReplacing() {
+		return m.advance(ctx, p, all)
 	}
 	if err != nil || p.Phase != Trusting {
 		return 0, err
@@ -161,6 +174,9 @@ func (m *Manager) sign(ctx context.Context, p *plan) error {
 // connections.
 func (m *Manager) Apply(ctx context.Context) error {
 	_, err := m.apply(ctx)
+	if errors.Is(err, errOtherSecret) {
+		return nil // after a power cut, the files may be ahead of the state
+	}
 	return err
 }
 
@@ -171,15 +187,34 @@ func (m *Manager) apply(ctx context.Context) (*plan, error) {
 	if err != nil || p.Generation == m.generation.Load() {
 		return p, err
 	}
-	if m.cfg.PKI.HasShared(p.Files) { // installed in an earlier run or on joining
+	if p.Phase == Preparing {
+		m.preparing.Store(true)
 		m.generation.Store(p.Generation)
 		return p, nil
 	}
+	installed := m.cfg.PKI.HasShared(p.Files) // in an earlier run or on joining
+	if !installed {
+		if err := m.install(p); err != nil {
+			return nil, err
+		}
+	}
+	m.preparing.Store(false)
+	m.generation.Store(p.Generation)
+	if !installed {
+		m.cfg.Changed(p.Phase)
+	}
+	return p, m.removeHandoverIdentity()
+}
+
+func (m *Manager) install(p *plan) error {
+	if p.secret != nil && m.cfg.Leaving != nil {
+		if err := m.cfg.Leaving(); err != nil {
+			return err
+		}
+	}
 	if err := m.cfg.PKI.ReplaceShared(p.Files); err != nil {
-		return nil, err
+		return err
 	}
 	m.cfg.Logger.Info("installed new CAs", "phase", p.Phase)
-	m.generation.Store(p.Generation)
-	m.cfg.Changed(p.Phase)
-	return p, nil
+	return nil
 }

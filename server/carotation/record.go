@@ -17,6 +17,12 @@ type serverRecord struct {
 	Generation int64 `json:"generation"`
 	// Names are the names and addresses in the server's certificate.
 	Names pki.Names `json:"names"`
+	// Replaces is set by versions that support ReplaceAll.
+	Replaces bool `json:"replaces,omitempty"`
+	// Recipient is the server's public key for the new secret, and Passphrases is the result of Config.Passphrases,
+	// while a replacement is prepared.
+	Recipient   string   `json:"recipient,omitempty"`
+	Passphrases []string `json:"passphrases,omitempty"`
 }
 
 // records returns the records of all servers by name.
@@ -37,8 +43,18 @@ func (m *Manager) records(ctx context.Context) (map[string]serverRecord, error) 
 }
 
 // writeRecord writes this server's record if it has changed.
-func (m *Manager) writeRecord(ctx context.Context, all map[string]serverRecord) error {
-	own := serverRecord{Generation: m.generation.Load(), Names: m.cfg.Names()}
+func (m *Manager) writeRecord(ctx context.Context, p *plan, all map[string]serverRecord) (err error) {
+	own := serverRecord{Generation: p.Generation, Names: m.cfg.Names(), Replaces: true}
+	if p.Phase == Preparing {
+		if own.Recipient, err = m.recipient(p.ID); err != nil {
+			return fmt.Errorf("create a key to receive the new ones: %w", err)
+		}
+		if had := all[m.cfg.Server]; had.Recipient == own.Recipient {
+			own.Passphrases = had.Passphrases // they take long to compute
+		} else if m.cfg.Passphrases != nil {
+			own.Passphrases = m.cfg.Passphrases()
+		}
+	}
 	if had, ok := all[m.cfg.Server]; ok && reflect.DeepEqual(had, own) {
 		return nil
 	}

@@ -39,6 +39,9 @@ func (m *Manager) Rotate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if p.Phase.IsReplacing() {
+		return refuse("all keys are being replaced since %s: run `skiff certificate replace-all` to see why that is not finished", p.Since.Format(time.RFC3339))
+	}
 	if p.Phase == Trusting || p.Phase == Signing {
 		return refuse("a CA rotation is in progress since %s: finish it first", p.Since.Format(time.RFC3339))
 	}
@@ -109,6 +112,10 @@ type Status struct {
 	// Phase is "" if the cluster has never rotated its CAs.
 	Phase Phase     `json:"phase,omitempty"`
 	Since time.Time `json:"since,omitzero"`
+	// Generation increases with each step.
+	Generation int64 `json:"generation,omitempty"`
+	// Self is the name of the server that reports.
+	Self string `json:"self,omitempty"`
 	// Servers and Nodes report for each name whether it has completed the phase.
 	Servers map[string]bool `json:"servers"`
 	Nodes   map[string]bool `json:"nodes"`
@@ -116,17 +123,23 @@ type Status struct {
 
 // behind returns the servers and nodes that have not completed the phase.
 func (s *Status) behind() (list []string) {
-	for _, all := range []struct {
-		what string
-		of   map[string]bool
-	}{{"server", s.Servers}, {"node", s.Nodes}} {
-		for _, name := range slices.Sorted(maps.Keys(all.of)) {
-			if !all.of[name] {
-				list = append(list, all.what+" "+name)
-			}
-		}
+	for _, name := range s.ServersBehind() {
+		list = append(list, "server "+name)
+	}
+	for _, name := range s.NodesBehind() {
+		list = append(list, "node "+name)
 	}
 	return list
+}
+
+// ServersBehind returns the names of the servers that have not completed the phase.
+func (s *Status) ServersBehind() []string { return notYet(s.Servers) }
+
+// NodesBehind returns the names of the nodes that have not completed the phase.
+func (s *Status) NodesBehind() []string { return notYet(s.Nodes) }
+
+func notYet(done map[string]bool) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(done)), func(name string) bool { return done[name] })
 }
 
 // Status returns the progress of the rotation.
@@ -139,7 +152,7 @@ func (m *Manager) Status(ctx context.Context) (*Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Status{Phase: p.Phase, Since: p.Since, Servers: map[string]bool{}, Nodes: map[string]bool{}}
+	s := &Status{Phase: p.Phase, Since: p.Since, Generation: p.Generation, Self: m.cfg.Server, Servers: map[string]bool{}, Nodes: map[string]bool{}}
 	for server := range m.cfg.Members(ctx) {
 		r, ok := all[server]
 		s.Servers[server] = ok && r.Generation == p.Generation

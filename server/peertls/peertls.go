@@ -15,6 +15,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -47,22 +48,45 @@ type Network struct {
 	once   sync.Once
 
 	mu sync.Mutex
-	// incoming are the open connections from other servers.
-	incoming map[*incoming]struct{}
+	// open are the connections from and to other servers.
+	open map[*peerConn]struct{}
 }
 
-// incoming is a connection from another server.
-type incoming struct {
+// peerConn is a connection with another server.
+type peerConn struct {
 	*tls.Conn
 	network *Network
 }
 
 // Close implements net.Conn.
-func (i *incoming) Close() error {
-	i.network.mu.Lock()
-	delete(i.network.incoming, i)
-	i.network.mu.Unlock()
-	return i.Conn.Close()
+func (c *peerConn) Close() error {
+	c.network.mu.Lock()
+	delete(c.network.open, c)
+	c.network.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// trusted returns an error unless a current CA has signed the other server's certificate.
+func (c *peerConn) trusted() error {
+	chain := c.ConnectionState().PeerCertificates
+	opts := x509.VerifyOptions{Roots: c.network.own.Load().authority.Pool(), Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+	for _, signer := range chain[1:] {
+		opts.Intermediates.AddCert(signer)
+	}
+	_, err := chain[0].Verify(opts)
+	return err
+}
+
+// track makes a connection known to CloseUntrusted, which may have run since its handshake began.
+func (n *Network) track(conn *tls.Conn) (*peerConn, error) {
+	c := &peerConn{conn, n}
+	n.mu.Lock()
+	n.open[c] = struct{}{}
+	n.mu.Unlock()
+	if err := c.trusted(); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
 }
 
 type identity struct {
@@ -73,7 +97,7 @@ type identity struct {
 // New returns a Network for a server. address returns the host:port at which others reach the
 // server. It is called each time, because the address may change.
 func New(address func() string) *Network {
-	return &Network{address: address, handlers: map[string]func(net.Conn){}, identified: make(chan struct{}), conns: make(chan net.Conn), closed: make(chan struct{}), incoming: map[*incoming]struct{}{}}
+	return &Network{address: address, handlers: map[string]func(net.Conn){}, identified: make(chan struct{}), conns: make(chan net.Conn), closed: make(chan struct{}), open: map[*peerConn]struct{}{}}
 }
 
 // HandleProtocol makes serve get the connections of another protocol between servers, by its ALPN name. serve
@@ -111,14 +135,14 @@ func (n *Network) ConfigFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 // Handle accepts a connection from another server after the TLS handshake.
 func (n *Network) Handle(conn net.Conn) {
 	secure, ok := conn.(*tls.Conn)
-	if !ok {
+	if !ok || n.own.Load() == nil || len(secure.ConnectionState().PeerCertificates) == 0 {
 		_ = conn.Close() // not authenticated
 		return
 	}
-	t := &incoming{secure, n}
-	n.mu.Lock()
-	n.incoming[t] = struct{}{}
-	n.mu.Unlock()
+	t, err := n.track(secure)
+	if err != nil {
+		return // the other server sees that the connection is closed
+	}
 	if serve := n.handlers[secure.ConnectionState().NegotiatedProtocol]; serve != nil {
 		serve(t)
 		return
@@ -133,21 +157,13 @@ func (n *Network) Handle(conn net.Conn) {
 // CloseUntrusted closes the connections whose certificates the current CA has not signed. Servers
 // that have completed the CA rotation open new ones.
 func (n *Network) CloseUntrusted() {
-	own := n.own.Load()
-	if own == nil {
-		return
-	}
-	opts := x509.VerifyOptions{Roots: own.authority.Pool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
 	n.mu.Lock()
-	var unknown []*incoming
-	for t := range n.incoming {
-		if _, err := t.ConnectionState().PeerCertificates[0].Verify(opts); err != nil {
-			unknown = append(unknown, t)
-		}
-	}
+	all := slices.Collect(maps.Keys(n.open))
 	n.mu.Unlock()
-	for _, t := range unknown {
-		_ = t.Close() // the peer is no longer trusted
+	for _, c := range all {
+		if c.trusted() != nil {
+			_ = c.Close() // the peer is no longer trusted
+		}
 	}
 }
 
@@ -223,6 +239,9 @@ func (n *Network) DialProtocol(ctx context.Context, address, protocol string) (n
 		RootCAs: own.authority.Pool(), GetClientCertificate: own.certificate.GetClientCertificate,
 	}}
 	conn, err := dialer.DialContext(ctx, "tcp", address)
+	if secure, ok := conn.(*tls.Conn); ok {
+		conn, err = n.track(secure)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to server %s: %w", address, err)
 	}

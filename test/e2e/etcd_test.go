@@ -66,6 +66,8 @@ func TestEtcd(t *testing.T) {
 	x := extend(t, c)
 	x.rotateCAs()
 	x.check(c.servers...)
+	two.Skiff("certificate", "replace-all")
+	hasSecret(one, "embedded")
 
 	// One server is enough, and it runs the controllers.
 	two.Skiff("uninstall", "--yes")

@@ -84,6 +84,8 @@ type Server struct {
 	mux   *http.ServeMux
 	authn authenticator.Request
 	authz authorizer.UnconditionalAuthorizer
+	// active is for DropClients.
+	active activeConns
 }
 
 // New returns a Server.
@@ -129,6 +131,7 @@ func (s *Server) routes() {
 
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	defer s.active.add(r)()
 	if s.allowed(w, r) {
 		s.mux.ServeHTTP(w, r)
 	}
@@ -159,6 +162,7 @@ func Serve(ctx context.Context, l net.Listener, s *Server) error {
 		ConnState:         linger.ConnState,
 		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
 		BaseContext:       func(net.Listener) context.Context { return ctx },
+		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
 	}
 	done := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {

@@ -144,7 +144,7 @@ func (m *Manager) ConfigChanged(uid types.UID) {
 func (m *Manager) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, m.shutdown)
 	defer stop()
-	defer wallclock.OnJump(m.clockJumped)()
+	defer wallclock.OnJump(m.RenewTokens)()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { m.probes.Run(ctx) })
@@ -155,8 +155,8 @@ func (m *Manager) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// clockJumped renews all tokens, and checks deadlines again.
-func (m *Manager) clockJumped() {
+// RenewTokens renews all tokens, and checks deadlines again.
+func (m *Manager) RenewTokens() {
 	m.cfg.Volumes.ExpireTokens()
 	m.eachWorker(func(w *worker) { w.post(func(w *worker) { w.refresh = true }) })
 }

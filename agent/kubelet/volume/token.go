@@ -119,8 +119,8 @@ func (m *Manager) ServerRecovered() map[types.UID]bool {
 	return overdue
 }
 
-// ExpireTokens makes the next SetUp request new tokens, because the wall clock has jumped: after a suspend,
-// tokens may have expired before their time on the monotonic clock.
+// ExpireTokens makes the next SetUp request new tokens, because their key was replaced, or the wall clock has jumped:
+// after a suspend, tokens may have expired before their time on the monotonic clock.
 func (m *Manager) ExpireTokens() {
 	m.tokens.mu.Lock()
 	defer m.tokens.mu.Unlock()

@@ -203,6 +203,9 @@ func certificates(ctx context.Context, o *Options, _ *Report) (list []Problem) {
 	if err := get(ctx, o.Client, carotation.Path, &s); err != nil {
 		return unknown("certificates", err)
 	}
+	if s.Phase.IsReplacing() {
+		list = append(list, Problem{"the replacement of all keys is not finished", "skiff certificate replace-all"})
+	}
 	for _, c := range s.Certificates {
 		if left := c.Until.Sub(o.Now); left < soon {
 			list = append(list, Problem{fmt.Sprintf("the certificate %s expires in %s", c.Name, duration.HumanDuration(max(left, 0))), "check the clock, and restart the server to renew it"})

@@ -7,7 +7,10 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/util/retry"
+
+	"skiff/server/reconcile"
 )
 
 // HasOther reports whether a key is recorded for the node, and is not key, a public key in DER form.
@@ -48,4 +51,16 @@ func (k *Keyring) Record(ctx context.Context, node string, key []byte) error {
 		_, err = maps.Update(ctx, have, metav1.UpdateOptions{})
 		return err
 	})
+}
+
+// Revoke locks out the key that is recorded for a node, if there is one.
+func Revoke(ctx context.Context, client kubernetes.Interface, node string) error {
+	maps := client.CoreV1().ConfigMaps(Namespace)
+	have, err := maps.Get(ctx, RecordName(node), metav1.GetOptions{})
+	if err != nil || keyOf(have) == "" {
+		return reconcile.IgnoreNotFound(err)
+	}
+	have.Data[keyKey] = "none"
+	_, err = maps.Update(ctx, have, metav1.UpdateOptions{})
+	return err
 }

@@ -76,6 +76,21 @@ func (k *Keyring) Revoked(ctx context.Context, c *x509.Certificate) error {
 	return checkKey(record, node, c)
 }
 
+// IsRecorded reports whether c names a node, and has the key that is recorded for it. It does not matter who has signed c.
+func (k *Keyring) IsRecorded(ctx context.Context, c *x509.Certificate) bool {
+	node, ok := nodeOf(c)
+	if !ok {
+		return false
+	}
+	if !k.synced() {
+		record, err := k.client.CoreV1().ConfigMaps(Namespace).Get(ctx, RecordName(node), metav1.GetOptions{})
+		return err == nil && keyOf(record) == string(c.RawSubjectPublicKeyInfo)
+	}
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	return k.keys[node] == string(c.RawSubjectPublicKeyInfo)
+}
+
 // checkKey returns an error if the node's record does not allow the certificate.
 func checkKey(record *corev1.ConfigMap, node string, c *x509.Certificate) error {
 	switch keyOf(record) {

@@ -61,7 +61,7 @@ func (r *reconciler) reconcile(ctx context.Context, cached *certificatesv1.Certi
 		return reconcile.Result{}, reconcile.IgnoreNotFound(err)
 	}
 	var err error
-	if csr.HasCondition(cached, certificatesv1.CertificateApproved) && len(cached.Status.Certificate) == 0 &&
+	if csr.HasCondition(cached, certificatesv1.CertificateApproved) && len(cached.Status.Certificate) == 0 && cached.DeletionTimestamp == nil &&
 		!csr.HasCondition(cached, certificatesv1.CertificateDenied) && !csr.HasCondition(cached, certificatesv1.CertificateFailed) {
 		err = r.sign(ctx, cached.DeepCopy())
 	}

@@ -133,7 +133,7 @@ func (i *Issuer) getOrCreate(ctx context.Context, name string, kind corev1.Secre
 // is unique, because browsers confuse CAs with the same one.
 func newAuthority() (map[string][]byte, error) {
 	return sign(&x509.Certificate{
-		Subject:   pkix.Name{CommonName: "Skiff ingress CA " + rand.Text()[:8]},
+		Subject:   pkix.Name{CommonName: authorityName + rand.Text()[:8]},
 		NotBefore: time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), NotAfter: time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		KeyUsage: x509.KeyUsageCertSign, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
