@@ -199,6 +199,20 @@ func OnNode(number uint16, inUse bool) string {
 	return ""
 }
 
+// Listener returns why a Gateway cannot begin to listen on a port of the nodes, "" if it can. Unlike a load balancer, it would
+// not give the port back to a program that restarts, such as sshd, so it gets no system ports but those of the web.
+// balanced reports whether a service has the port, and would lose it.
+func Listener(number int32, balanced func(int32) bool) string {
+	switch {
+	case number == 80 || number == 443:
+	case number < 1024:
+		return "ports below 1024 are for the programs of the nodes; for a load balancer that uses one while it is free, set spec.addresses"
+	case balanced(number):
+		return "a service of the type LoadBalancer has it"
+	}
+	return ""
+}
+
 func setOf(addresses []netip.Addr) map[netip.Addr]bool {
 	set := make(map[netip.Addr]bool, len(addresses))
 	for _, a := range addresses {

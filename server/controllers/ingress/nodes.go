@@ -99,11 +99,8 @@ func nodeEndpoint(nodes []*corev1.Node, ports []uint16) endpoint {
 }
 
 // isBalanced reports whether a service has a TCP port on the address of one of the nodes. It would lose that if the proxy
-// began to listen, because programs on a box take precedence. The ports of Ingresses do so on purpose.
+// began to listen, because programs on a box take precedence.
 func (r *reconciler) isBalanced(nodes []*corev1.Node, port int32) bool {
-	if port == translate.HTTPPort || port == translate.HTTPSPort || r.isOpen(uint16(port)) {
-		return false
-	}
 	for _, svc := range list[corev1.Service](r.objects.services) {
 		if !slices.ContainsFunc(svc.Spec.Ports, func(p corev1.ServicePort) bool { return p.Port == port && p.Protocol == corev1.ProtocolTCP }) {
 			continue
@@ -118,9 +115,9 @@ func (r *reconciler) isBalanced(nodes []*corev1.Node, port int32) bool {
 }
 
 // isOpen reports whether the proxy has a port already.
-func (r *reconciler) isOpen(port uint16) bool {
+func (r *reconciler) isOpen(port int32) bool {
 	if r.previous != nil {
-		_, open := r.previous.Ports[port]
+		_, open := r.previous.Ports[uint16(port)]
 		return open
 	}
 	secret := r.objects.Secret(ingressconfig.Namespace, portsSecret)
@@ -128,7 +125,7 @@ func (r *reconciler) isOpen(port uint16) bool {
 		return false
 	}
 	config, _ := ingressconfig.Decode(secret) // if it is damaged, no port is open
-	return slices.ContainsFunc(config.Ports, func(p ingressconfig.Port) bool { return p.Number == port })
+	return slices.ContainsFunc(config.Ports, func(p ingressconfig.Port) bool { return int32(p.Number) == port })
 }
 
 // nodeWarnings returns the warnings about where the proxy runs.

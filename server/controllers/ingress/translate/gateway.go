@@ -99,8 +99,10 @@ func (t *translator) bind(l *listener) *Problem {
 		}
 	} else if slices.Contains(t.ReservedPorts, public) || public >= firstTargetPort && public <= lastTargetPort || public >= grant.FirstNodePort && public <= grant.LastNodePort {
 		return unavailable("The nodes need the port %d themselves", public)
-	} else if _, open := t.out.Ports[l.port]; !open && t.Balanced != nil && t.Balanced(public) {
-		return unavailable("A service of the type LoadBalancer has the port %d of the nodes", public)
+	} else if _, open := t.out.Ports[l.port]; !open && !t.IsOpen(public) {
+		if why := grant.Listener(public, t.IsBalanced); why != "" {
+			return unavailable("The port %d of the nodes is not available: %s", public, why)
+		}
 	}
 	want := ingressconfig.Port{Number: l.port, Public: uint16(public), TLS: l.isTLS(), StrictSNI: l.isTLS(), Exclusive: g.HasLoadBalancer}
 	if has, taken := t.out.Ports[l.port]; !taken {

@@ -54,8 +54,8 @@ type Input struct {
 	Previous Allocations
 	// ReservedPorts are TCP ports of the nodes that Gateways cannot use.
 	ReservedPorts []int32
-	// Balanced reports whether a load balancer has a TCP port of the nodes that the proxy does not listen on yet. It may be nil.
-	Balanced func(port int32) bool
+	// IsOpen reports whether the proxy has a TCP port of the nodes already, and IsBalanced whether a load balancer has it.
+	IsOpen, IsBalanced func(port int32) bool
 	// LoadBalancers gives each Gateway its own address. Otherwise, only those that ask for one do not share the nodes' addresses.
 	LoadBalancers bool
 }

@@ -41,7 +41,8 @@ type cluster struct {
 
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{T: t, secrets: map[string]*corev1.Secret{}, Input: Input{Now: now, ReservedPorts: []int32{6443}}}
-	c.Objects, c.Balanced = c, func(port int32) bool { return port == 5432 }
+	c.Objects = c
+	c.IsOpen, c.IsBalanced = func(port int32) bool { return port == 993 }, func(port int32) bool { return port == 5432 }
 	c.add(`{kind: IngressClass, metadata: {name: skiff, annotations: {ingressclass.kubernetes.io/is-default-class: "true"}}, spec: {controller: skiff.io/ingress}}`)
 	c.add(`{kind: GatewayClass, metadata: {name: skiff}, spec: {controllerName: skiff.io/gateway}}`)
 	return c
