@@ -17,7 +17,7 @@ var nodeCode = []string{"agent/kubelet", "runtime/containerd", "internal/dirwalk
 // All others use package podfile, or flags with which only a directory or a new file is opened, or none at all (O_PATH).
 var openers = map[string]string{
 	"the kernel makes the file": `
-		cgroup.New cgroup.inheritCpuset cgroup.enableControllers cgroup.killAll cgroup.leaveRoot cgroup.Cpuset cgroup.write cgroup.read cgroup.ReadFile
+		cgroup.New cgroup.inheritCpuset cgroup.enableControllers cgroup.killAll cgroup.leaveRoot cgroup.Cpuset cgroup.write cgroup.read cgroup.ReadFile cgroup.OOMKills
 		containerd.processesIn containerd.findProcesses containerd.hasVariable containerd.statFields
 		initiator.openKernel initiator.attribute initiator.addDisk initiator.removeDisk kubelet.readMeminfo
 		pod.checkAppArmor pod.addProcess pod.mountsOf stats.diskCounters stats.processorTime topology.read volume.MountsID
