@@ -134,6 +134,7 @@ Backups have a new passphrase. Store it elsewhere, and keep the old one for the 
 Whatever the thief has changed in the cluster is still there. Look for what you do not know, remove it, and run this command again:
 
     skiff node list
-    skiff kubectl get nodes,pods,cronjobs,helmcharts,clusterrolebindings,rolebindings,mutatingwebhookconfigurations,validatingwebhookconfigurations -A
+    skiff kubectl get nodes,pods,cronjobs,clusterrolebindings,rolebindings,mutatingwebhookconfigurations,validatingwebhookconfigurations -A
+    skiff kubectl get helmcharts -A
 `, r.kubeconfig)
 }
