@@ -49,15 +49,16 @@ func clientMemory() int64 { return min(1<<30, max(32<<20, memory.Total()/8)) }
 func (a *APIConfig) allowances() []registry.Allowance {
 	all, onNodes := a.NamespaceMemory, a.NamespaceMemory/2
 	if all == 0 {
-		all = max(32<<20, memory.Total()/8)
+		all = max(16<<20, memory.Total()/12)
 		onNodes = min(all/2, 64<<20)
 	}
+	object := max(2<<20, all/8)
 	return []registry.Allowance{
-		{What: "Services, EndpointSlices and NetworkPolicies", Bytes: onNodes, Resources: []schema.GroupResource{
+		{What: "Services, EndpointSlices and NetworkPolicies", Bytes: onNodes, Object: object, Resources: []schema.GroupResource{
 			{Resource: "services"}, {Group: "discovery.k8s.io", Resource: "endpointslices"}, {Group: "networking.k8s.io", Resource: "networkpolicies"},
 		}},
 		// Events must neither displace other objects, nor be missing when they would explain why a namespace is full.
-		{What: "events", Bytes: all, Resources: []schema.GroupResource{{Resource: "events"}}},
-		{What: "objects", Bytes: all},
+		{What: "events", Bytes: all, Object: object, Resources: []schema.GroupResource{{Resource: "events"}}},
+		{What: "objects", Bytes: all, Object: object},
 	}
 }

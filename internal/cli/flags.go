@@ -139,7 +139,7 @@ func controlPlaneFlags() []cli.Flag {
 		listFlag("runtime-config", "beta API to turn on, such as coordination.k8s.io/v1beta1=true or api/beta=true"),
 		stringFlag("max-requests-inflight", "400", "maximum number of concurrent requests, together with max-mutating-requests-inflight"),
 		stringFlag("max-mutating-requests-inflight", "200", "see max-requests-inflight; priority levels share the sum of both"),
-		stringFlag("namespace-memory", "", "memory that the objects of one namespace may take on a server, such as 512Mi (default: an eighth of the box's memory, at least 32Mi)"),
+		stringFlag("namespace-memory", "", "memory that the objects of one namespace may take on a server, such as 512Mi (default: a twelfth of the box's memory, at least 16Mi)"),
 		stringFlag("goaway-chance", "0", "fraction of requests after which the client reconnects, so that clients spread over several servers, at most 0.02"),
 		&cli.BoolFlag{Name: "profiling", Usage: "serve profiles of the process at /debug/pprof to administrators", EnvVars: env("profiling")},
 		stringFlag("node-monitor-grace-period", "40s", "how long a node may be unresponsive before it is marked unhealthy, 2s to 1h"),

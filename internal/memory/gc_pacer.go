@@ -28,7 +28,13 @@ const (
 // nodes or services, an idle process would keep twice the memory that it needs. A process that
 // allocates fast gets Go's default, up to a third of the box's memory. No timer runs while the process is idle. If the user has set
 // GOGC, it is not changed. Call it once, before a server or an agent starts.
+//
+// Unless the user has set GOMEMLIMIT, that is two thirds of the box's memory. Only such a limit makes the runtime
+// return free pages during a burst of large objects.
 func StartGCPacer() {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(Total() / 3 * 2)
+	}
 	if os.Getenv("GOGC") == "" {
 		p := &gcPacer{percent: maxPercent, set: func(percent int) { debug.SetGCPercent(percent) }, ceiling: uint64(Total() / 3), read: readHeap, release: debug.FreeOSMemory}
 		p.mu.Lock()

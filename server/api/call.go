@@ -64,7 +64,8 @@ type call struct {
 	// transient and lasting are the request's reservations in the server's budgets.
 	transient, lasting reservation
 	// weight is that of the heaviest thing that the request has decoded.
-	weight int64
+	weight  int64
+	hasTurn bool
 	// stream is set for a watch. It takes over when the call returns.
 	stream *stream
 }
@@ -123,6 +124,7 @@ func (c *call) finish() {
 	// Deferred, because an aborted response panics again.
 	defer c.lasting.release()
 	defer c.transient.release()
+	defer c.endTurn()
 	if p := recover(); p != nil {
 		c.record.Panic()
 		c.record = nil

@@ -27,6 +27,8 @@ type Server struct {
 	// transient is the memory budget of active requests and responses, lasting that of watches and
 	// streams.
 	transient, lasting budget
+	// turns has an element for each heavy request of this process.
+	turns chan struct{}
 
 	// ownRefusals limits the log lines about refused requests of the server's own parts, which retry.
 	ownRefusals rate.Sometimes
@@ -53,6 +55,7 @@ func New(cfg Config) (*Server, error) {
 		flow: flowcontrol.New(cfg.MaxReads+cfg.MaxWrites, cfg.RequestTimeout/4), transient: budget{total: cfg.MaxMemory}, lasting: budget{total: cfg.MaxMemory},
 	}
 	s.ownRefusals.Interval = time.Minute
+	s.turns = make(chan struct{}, max(1, cfg.MaxMemory/memoryPerTurn))
 	s.end = sync.OnceFunc(func() { close(s.ended) })
 	s.metrics = newMetrics(s)
 	table := newRoutes()

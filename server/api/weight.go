@@ -19,6 +19,9 @@ const (
 	decodedCopies = 4
 	// lightBody is the weight up to which the number of seats is enough of a limit.
 	lightBody = 32 << 10
+	// heavyBody is the weight from which the requests of this process take turns, one for each memoryPerTurn of
+	// Config.MaxMemory. Controllers copy a tenant's template many times at once.
+	heavyBody, memoryPerTurn = 512 << 10, 32 << 20
 	// maxYAML is higher than other limits, because weight.YAML overestimates long strings.
 	maxYAML = 2 * weight.MaxUntyped
 )
@@ -27,6 +30,9 @@ const (
 // or the user's share of memory. What this process sends was derived from stored objects, and is weighed
 // when it is stored.
 func (c *call) weigh(n, limit int64) error {
+	if !c.remote && n > heavyBody {
+		return c.awaitTurn()
+	}
 	if !c.remote || n <= lightBody {
 		return nil
 	}
@@ -41,6 +47,26 @@ func (c *call) weigh(n, limit int64) error {
 	}
 	c.weight = max(c.weight, n)
 	return nil
+}
+
+// awaitTurn waits until a heavy request of this process may continue. It keeps its turn until endTurn.
+func (c *call) awaitTurn() error {
+	if c.hasTurn {
+		return nil
+	}
+	select {
+	case c.s.turns <- struct{}{}:
+		c.hasTurn = true
+		return nil
+	case <-c.ctx.Done():
+		return c.tooMany()
+	}
+}
+
+func (c *call) endTurn() {
+	if c.hasTurn {
+		<-c.s.turns
+	}
 }
 
 // weighJSON calls weigh for JSON that is decoded into obj, or into maps if obj is nil.

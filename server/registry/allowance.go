@@ -23,6 +23,8 @@ type Allowance struct {
 	// Resources is nil for all that no earlier allowance has.
 	Resources []schema.GroupResource
 	Bytes     int64
+	// Object, unless it is 0, lowers the limit for one built-in object, which controllers have several copies of.
+	Object int64
 }
 
 // SetAllowances must be called before the first write. Without any, namespaces are not limited.
@@ -81,11 +83,17 @@ func (s *Store) charge(ctx context.Context, obj Object, value, before []byte, h 
 	n := s.weigh(value)
 	growth := n - s.weigh(before)
 	limited := h.Limited && growth > h.slack
-	if limit := s.res.MaxWeight(maxWeight); limited && n > limit {
-		return nil, TooHeavy(fmt.Sprintf("%s %q", s.gr, obj.GetName()), limit)
+	a, namespace, most := s.reg.allowanceOf(s.res), obj.GetNamespace(), s.res.MaxWeight(maxWeight)
+	if namespace == metav1.NamespaceSystem || namespace == corev1.NamespaceNodeLease {
+		a = nil
 	}
-	a, namespace := s.reg.allowanceOf(s.res), obj.GetNamespace()
-	if growth <= 0 || a == nil || namespace == metav1.NamespaceSystem || namespace == corev1.NamespaceNodeLease {
+	if a != nil && a.Object > 0 && s.Protobuf() {
+		most = min(most, a.Object)
+	}
+	if limited && n > most {
+		return nil, TooHeavy(fmt.Sprintf("%s %q", s.gr, obj.GetName()), most)
+	}
+	if growth <= 0 || a == nil {
 		return func() {}, nil
 	}
 	limit := a.Bytes

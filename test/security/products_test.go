@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -38,6 +39,7 @@ func TestProductsOfLists(t *testing.T) {
 	s.during("empty items", m.emptyItems)
 	s.during("limit ranges and containers", m.limitRange)
 	s.during("volumes and keys", m.volumes)
+	s.during("templates and replicas", m.templates)
 	s.during("many objects", m.manyObjects)
 }
 
@@ -160,9 +162,9 @@ func (m *multiplier) awaitRules(t *testing.T, name string) {
 }
 
 func (m *multiplier) endpointsTable(t *testing.T) {
-	addresses := many(10_000, func(i int) string { return fmt.Sprintf(`{"ip":"10.42.%d.%d"}`, 100+i/250, 1+i%250) })
-	succeeds(t)(nil, m.post(t, "endpoints", `{"metadata":{"name":"table"},"subsets":[{"addresses":[`+addresses+`],"ports":[`+numbered(`{"name":"p%d","port":80}`, 10_000)+`]}]}`))
-	if table := m.Kubectl("-n", "mallory", "get", "endpoints", "table"); !strings.Contains(table, "+ 99999997 more") {
+	addresses := many(4000, func(i int) string { return fmt.Sprintf(`{"ip":"10.42.%d.%d"}`, 100+i/250, 1+i%250) })
+	succeeds(t)(nil, m.post(t, "endpoints", `{"metadata":{"name":"table"},"subsets":[{"addresses":[`+addresses+`],"ports":[`+numbered(`{"name":"p%d","port":80}`, 4000)+`]}]}`))
+	if table := m.Kubectl("-n", "mallory", "get", "endpoints", "table"); !strings.Contains(table, "+ 15999997 more") {
 		t.Errorf("the table is %s", table)
 	}
 	m.Kubectl("-n", "mallory", "delete", "endpoints", "table")
@@ -214,7 +216,7 @@ func (m *multiplier) post(t *testing.T, resource, body string) error {
 }
 
 func (m *multiplier) limitRange(t *testing.T) {
-	succeeds(t)(nil, m.post(t, "limitranges", `{"metadata":{"name":"a"},"spec":{"limits":[{"type":"Container","default":{`+numbered(`"a.b/r%d":1`, 8000)+`}}]}}`))
+	succeeds(t)(nil, m.post(t, "limitranges", `{"metadata":{"name":"a"},"spec":{"limits":[{"type":"Container","default":{`+numbered(`"a.b/r%d":1`, 3000)+`}}]}}`))
 	eventually(t, "the pod is rejected", func() error {
 		err := m.post(t, "pods", `{"metadata":{"name":"limited"},"spec":{"containers":[`+numbered(`{"name":"c%d"}`, 256)+`]}}`)
 		if !apierrors.IsForbidden(err) || !strings.Contains(err.Error(), "limit ranges") {
@@ -225,16 +227,33 @@ func (m *multiplier) limitRange(t *testing.T) {
 	succeeds(t)(nil, m.client.CoreV1().LimitRanges("mallory").Delete(t.Context(), "a", metav1.DeleteOptions{}))
 }
 
-// volumes asks for a million files of one byte in memory, and for watches of 10,000 Secrets.
+// volumes asks for a million files of one byte in memory, and for watches of 8,000 Secrets.
 func (m *multiplier) volumes(t *testing.T) {
 	succeeds(t)(nil, m.post(t, "secrets", `{"metadata":{"name":"keys"},"stringData":{`+numbered(`"k%d":"x"`, 2000)+`}}`))
 	eventually(t, "the pod is created", func() error { // the limit range may still be in the cache
-		return m.post(t, "pods", `{"metadata":{"name":"files"},"spec":{"imagePullSecrets":[`+numbered(`{"name":"s%d"}`, 10_000)+`],
+		return m.post(t, "pods", `{"metadata":{"name":"files"},"spec":{"imagePullSecrets":[`+numbered(`{"name":"s%d"}`, 8000)+`],
 			"containers":[{"name":"c","image":"`+host.BoxImage+`","volumeMounts":[`+numbered(`{"name":"v%[1]d","mountPath":"/v%[1]d"}`, 500)+`]}],
 			"volumes":[`+numbered(`{"name":"v%d","secret":{"secretName":"keys"}}`, 500)+`]}}`)
 	})
 	m.awaitEvent(t, "files", "the pods of namespace mallory have too many")
 	succeeds(t)(nil, m.client.CoreV1().Pods("mallory").Delete(t.Context(), "files", metav1.DeleteOptions{}))
+}
+
+// templates has controllers copy heavy pods until the namespace is full.
+func (m *multiplier) templates(t *testing.T) {
+	sets := m.client.AppsV1().ReplicaSets("mallory")
+	const name = "set"
+	spec := corev1.PodSpec{SchedulerName: "none", Containers: []corev1.Container{{Name: "c", Image: "i"}}}
+	for i := range 7000 {
+		spec.Containers[0].Env = append(spec.Containers[0].Env, corev1.EnvVar{Name: fmt.Sprint("e", i)})
+	}
+	labels := map[string]string{"app": name}
+	succeeds(t)(sets.Create(t.Context(), &appsv1.ReplicaSet{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: appsv1.ReplicaSetSpec{
+		Replicas: new(int32(500)), Selector: &metav1.LabelSelector{MatchLabels: labels},
+		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: labels}, Spec: spec},
+	}}, metav1.CreateOptions{}))
+	m.awaitEvent(t, name, "the objects of namespace mallory would take more than")
+	succeeds(t)(nil, sets.DeleteCollection(t.Context(), metav1.DeleteOptions{}, metav1.ListOptions{}))
 }
 
 // manyObjects creates objects that the server keeps decoded, until it refuses.
@@ -244,7 +263,7 @@ func (m *multiplier) manyObjects(t *testing.T) {
 	for i := 0; i < 300 && err == nil; i++ {
 		err = m.post(t, "pods", pod)
 	}
-	if err == nil || !strings.Contains(err.Error(), "the objects of namespace mallory would take more than 32 MiB") {
+	if err == nil || !strings.Contains(err.Error(), "the objects of namespace mallory would take more than 16 MiB") {
 		t.Fatalf("got %v, want the namespace to be full", err)
 	}
 	succeeds(t)(nil, m.client.CoreV1().Pods("mallory").DeleteCollection(t.Context(), metav1.DeleteOptions{}, metav1.ListOptions{}))

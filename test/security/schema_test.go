@@ -48,7 +48,7 @@ func apiFieldsOf(t *testing.T) (*host.Host, []*apiField) {
 	admin := newTenant(t, h, "")
 	for _, path := range []string{
 		"/apis/gateway.networking.k8s.io/v1/gatewayclasses/skiff", "/apis/helm.cattle.io/v1/helmcharts", "/apis/helm.cattle.io/v1/helmchartconfigs",
-		"/apis/policy.networking.k8s.io/v1alpha1/baselineadminnetworkpolicies", "/apis/upgrade.skiff.io",
+		"/apis/policy.networking.k8s.io/v1alpha1/baselineadminnetworkpolicies", "/apis/policy.networking.k8s.io/v1beta1/clusternetworkpolicies", "/apis/upgrade.skiff.io",
 	} {
 		eventually(t, "the definitions are installed", func() error {
 			if code, _ := admin.do(http.MethodGet, path, ""); code != http.StatusOK {
