@@ -77,7 +77,7 @@ func (m *multiplier) slice(t *testing.T, service string, ports int) {
 		ObjectMeta: metav1.ObjectMeta{Name: service, Labels: map[string]string{discoveryv1.LabelServiceName: service}}, AddressType: discoveryv1.AddressTypeIPv4,
 	}
 	for i := range 1000 {
-		slice.Endpoints = append(slice.Endpoints, discoveryv1.Endpoint{Addresses: []string{fmt.Sprintf("10.42.%d.%d", 100+i/250, 1+i%250)}})
+		slice.Endpoints = append(slice.Endpoints, discoveryv1.Endpoint{Addresses: []string{fmt.Sprintf("198.18.%d.%d", 100+i/250, 1+i%250)}})
 	}
 	for i := range ports {
 		slice.Ports = append(slice.Ports, discoveryv1.EndpointPort{Name: new(fmt.Sprint("p", i)), Port: new(int32(1 + i))})
@@ -162,7 +162,7 @@ func (m *multiplier) awaitRules(t *testing.T, name string) {
 }
 
 func (m *multiplier) endpointsTable(t *testing.T) {
-	addresses := many(4000, func(i int) string { return fmt.Sprintf(`{"ip":"10.42.%d.%d"}`, 100+i/250, 1+i%250) })
+	addresses := many(4000, func(i int) string { return fmt.Sprintf(`{"ip":"198.18.%d.%d"}`, 100+i/250, 1+i%250) })
 	succeeds(t)(nil, m.post(t, "endpoints", `{"metadata":{"name":"table"},"subsets":[{"addresses":[`+addresses+`],"ports":[`+numbered(`{"name":"p%d","port":80}`, 4000)+`]}]}`))
 	if table := m.Kubectl("-n", "mallory", "get", "endpoints", "table"); !strings.Contains(table, "+ 15999997 more") {
 		t.Errorf("the table is %s", table)
