@@ -14,7 +14,7 @@ import (
 // hooks returns the admission hooks of a write. options are the options of the request's verb.
 func (c *call) hooks(op admission.Operation, name string, options runtime.Object, dryRun bool) registry.Hooks {
 	if len(c.s.cfg.Admission) == 0 {
-		return registry.Hooks{Limited: c.limited(op, name)}
+		return registry.Hooks{Reserve: c.reserveWeight, Limited: c.limited(op, name)}
 	}
 	attrs := func(obj, old registry.Object) *admission.Attributes {
 		a := c.admissionAttributes(op, name, options, dryRun)
@@ -31,6 +31,7 @@ func (c *call) hooks(op admission.Operation, name string, options runtime.Object
 	}
 	var committer admission.Committer
 	return registry.Hooks{
+		Reserve:   c.reserveWeight,
 		Limited:   c.limited(op, name),
 		Committer: func() registry.Committer { return committer },
 		Admit: func(ctx context.Context, obj, old registry.Object) error {

@@ -197,7 +197,7 @@ func (c *call) scale(opts *metav1.UpdateOptions, change func(context.Context, *a
 		}
 		c.sub.Scale.Set(obj, after.Spec.Replicas)
 		return obj, passFields(after, obj)
-	}, registry.Hooks{Limited: c.applies()}, registry.UpdateOptions{DryRun: dryRun, SkipDefaults: always})
+	}, registry.Hooks{Reserve: c.reserveWeight, Limited: c.applies()}, registry.UpdateOptions{DryRun: dryRun, SkipDefaults: always})
 	if err != nil {
 		return err
 	}

@@ -30,17 +30,22 @@ const (
 // or the user's share of memory. What this process sends was derived from stored objects, and is weighed
 // when it is stored.
 func (c *call) weigh(n, limit int64) error {
-	if !c.remote && n > heavyBody {
-		return c.awaitTurn()
-	}
-	if !c.remote || n <= lightBody {
-		return nil
-	}
 	if c.endpoint != nil {
 		limit = c.endpoint.res.MaxWeight(limit)
 	}
-	if n > limit {
+	if c.remote && n > limit {
 		return registry.TooHeavy("the request body", limit)
+	}
+	return c.reserveWeight(n)
+}
+
+// reserveWeight reserves the memory to work on an object. Even a tiny patch needs that.
+func (c *call) reserveWeight(n int64) error {
+	if !c.remote && n > heavyBody {
+		return c.awaitTurn()
+	}
+	if n <= lightBody {
+		return nil
 	}
 	if !c.transient.addOrAlone(decodedCopies * (n - c.weight)) {
 		return c.tooMany()

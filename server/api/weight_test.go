@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -12,8 +13,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/authentication/authenticator"
 	"k8s.io/client-go/kubernetes"
 
+	"skiff/server/admission"
 	"skiff/server/api"
 	"skiff/server/registry"
 	"skiff/server/registry/builtin"
@@ -146,4 +149,47 @@ func TestAllowances(t *testing.T) {
 	for i := range 40 {
 		expect("kube-system", create(one, metav1.NamespaceSystem, fmt.Sprint("c", i)), false)
 	}
+}
+
+// TestPatchesAreChargedByTheirObject holds one small patch of a large object in admission, and sends another.
+func TestPatchesAreChargedByTheirObject(t *testing.T) {
+	hold := &holder{arrived: make(chan struct{}), release: make(chan struct{})}
+	f := newFixture(t, func(c *api.Config) {
+		c.MaxMemory, c.Authenticator, c.Admission = 8<<20, authenticator.RequestFunc(bearer), admission.Chain{hold}
+	})
+	value, _ := configMap("large", "a", strings.Repeat("x", 1<<20)).Marshal()
+	if _, err := f.store.Txn(t.Context(), store.Op{Key: "configmaps/default/large", Value: value}); err != nil {
+		t.Fatal(err)
+	}
+	patch := func(want int) {
+		code, text := do(t, f, http.MethodPatch, maps+"/large", `{}`, "Content-Type", "application/strategic-merge-patch+json", "Authorization", "Bearer u")
+		if code != want {
+			t.Errorf("got %d, want %d: %.200s", code, want, text)
+		}
+	}
+	var first sync.WaitGroup
+	first.Go(func() { patch(http.StatusOK) })
+	select {
+	case <-hold.arrived:
+		patch(http.StatusTooManyRequests)
+	case <-testContext(t).Done():
+	}
+	close(hold.release)
+	first.Wait()
+}
+
+// holder keeps the first write waiting.
+type holder struct {
+	arrived, release chan struct{}
+	used             atomic.Bool
+}
+
+func (*holder) Name() string { return "Holder" }
+
+func (h *holder) Admit(context.Context, *admission.Attributes) error {
+	if !h.used.Swap(true) {
+		close(h.arrived)
+		<-h.release
+	}
+	return nil
 }

@@ -34,6 +34,8 @@ type Hooks struct {
 	Committer func() Committer
 	// Shrink may remove what is dispensable from an object that is too large, in place.
 	Shrink func(obj Object)
+	// Reserve is called with the weight of the stored object before an update decodes it.
+	Reserve func(weight int64) error
 	// Limited rejects a write that makes the object or its namespace too heavy; see Allowance.
 	Limited bool
 	// slack is the growth that is not limited.

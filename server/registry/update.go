@@ -72,6 +72,11 @@ func (s *Store) updateOnce(ctx context.Context, key, name string, item store.Ite
 		}
 		return s.createOnUpdate(ctx, name, change, opts)
 	}
+	if h.Reserve != nil {
+		if err := h.Reserve(s.weigh(item.Value)); err != nil {
+			return WriteResult{}, err
+		}
+	}
 	old, err := s.decodeFor(ctx, key, item)
 	if err != nil {
 		return WriteResult{}, apierrors.NewInternalError(err)

@@ -216,7 +216,8 @@ func unreadWatches(t *testing.T, h *host.Host) {
 			conns = append(conns, watchUnread(t, h, maps+"?watch=1"+query, 200, codes))
 		}
 		for i := range 20 {
-			if code, answer := tenant.do(http.MethodPatch, maps+"/large", fmt.Sprintf(`{"data":{"b":"%d"}}`, i)); code != http.StatusOK {
+			// The watches have used up the tenant's own share of memory.
+			if code, answer := newTenant(t, h, "").do(http.MethodPatch, maps+"/large", fmt.Sprintf(`{"data":{"b":"%d"}}`, i)); code != http.StatusOK {
 				t.Fatalf("%d %.300s", code, answer)
 			}
 		}
