@@ -38,6 +38,8 @@ var privileged = map[string]string{
 	"server/api/identity.go":                            "an API server without an authenticator, in tests",
 	"server/api/limit.go":                               "only chooses a priority level",
 	"server/authz/authz.go":                             "only checks for the group",
+	"server/api/accept.go":                              "the same",
+	"server/audit/shares.go":                            "the same",
 	"server/admission/certificates/certificates.go":     "the same",
 	"server/admission/eventratelimit/eventratelimit.go": "the same",
 	"server/registry/admissionregistration/params.go":   "the same",
