@@ -31,6 +31,7 @@ var privileged = map[string]string{
 	"server/controllers/servicecidr/servicecidr.go": "the loopback creates the default range from the server's flags",
 
 	"server/ca_rotation.go":              "an administrator's order: `skiff certificate rotate-ca`",
+	"server/theft.go":                    "an administrator's order: `skiff certificate replace-all`",
 	"server/members.go":                  "an administrator's order: a server is removed or demoted",
 	"server/manifests.go":                "an administrator's order: the files in a server's data directory",
 	"server/controllers/helm/process.go": "an administrator's order: a HelmChart, which HelmChartRestriction leaves to administrators",
