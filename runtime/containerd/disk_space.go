@@ -56,13 +56,24 @@ func (l Layout) freeSpaceToStop() error {
 	if err != nil {
 		return err
 	}
-	switch free := disk.Bfree * uint64(disk.Bsize); { // the types differ between architectures
-	case free < 2*spacePerStop && reserved.Size() >= startSpace+spacePerStop:
+	switch free := disk.Bavail * uint64(disk.Bsize); { // the types differ between architectures
+	case free < 2*spacePerStop && reserved.Size() >= startSpace+spacePerStop && l.isFullForRoot():
 		return os.Truncate(l.reservedSpaceFile(), reserved.Size()-spacePerStop)
 	case free > 16*(startSpace+stopSpace) && reserved.Size() < startSpace+stopSpace:
 		return l.reserveDiskSpace()
 	}
 	return nil
+}
+
+// isFullForRoot reports whether the space for a stop cannot be allocated. Statfs cannot tell: the free blocks of ext4 include
+// some that nobody gets, and the available ones leave out those of root.
+func (l Layout) isFullForRoot() bool {
+	fd, err := unix.Open(l.Root, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		return true
+	}
+	defer unix.Close(fd)
+	return unix.Fallocate(fd, 0, 0, 2*spacePerStop) != nil
 }
 
 // adjustInodes releases reserved inodes until a number of them is free, or reserves them if there are plenty.

@@ -27,7 +27,7 @@ var openers = map[string]string{
 		kubelet.readFirst kubelet.osName kubelet.readComplete pluginwatcher.listSockets registry.load registry.checkHostsFile registry.apply`,
 	"it is the device of a persistent volume": `initiator.canOpen volume.fileSystem volume.deviceUsage`,
 	"Skiff or containerd makes the file, in a directory that pods do not get": `
-		containerd.reserveDiskSpace containerd.startedFrom containerd.taskState containerd.readCheckpoint containerd.lockDir containerd.DataDirOf
+		containerd.reserveDiskSpace containerd.isFullForRoot containerd.startedFrom containerd.taskState containerd.readCheckpoint containerd.lockDir containerd.DataDirOf
 		containerd.removeCNICache containerd.chooseSnapshotter csi.eachStaged image.openPullRecords images.loadRecord iscsi.others
 		localvolume.readDisks localvolume.remember logs.compress pod.restoreResize userns.New userns.write volume.keep
 		tasks.writeJSON tasks.readRecord tasks.enterNew tasks.newInput tasks.hasWriters tasks.start tasks.reopen tasks.open tasks.newTerminal`,
