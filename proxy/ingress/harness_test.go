@@ -59,8 +59,11 @@ func (f *fixture) must(err error) {
 // configure loads a Config in YAML. By default, routes are for all paths and hosts on both ports, and have the backend web.
 func (f *fixture) configure(text string) {
 	f.Helper()
-	config := ingressconfig.Config{Ports: f.ports}
+	var config ingressconfig.Config
 	f.must(yaml.UnmarshalStrict([]byte(text), &config))
+	if config.Ports == nil {
+		config.Ports = f.ports
+	}
 	for i := range config.Routes {
 		r := &config.Routes[i]
 		r.Source = ingressconfig.Source{Kind: cmp.Or(r.Source.Kind, "Ingress"), Namespace: "shop", Name: fmt.Sprint("route", i)}

@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"skiff/internal/helmchart"
-	"skiff/server/admission"
 	"skiff/internal/identity"
+	"skiff/server/admission"
 )
 
 // validateInput protects the Secrets and ConfigMaps that decide what Helm does: those that a chart's settings

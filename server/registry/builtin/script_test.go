@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"k8s.io/apiserver/pkg/authentication/user"
+	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/internal/apiclient"
@@ -46,7 +48,11 @@ func newServerWith(t *testing.T, nodes core.NodeConn) http.Handler {
 			ServiceCIDRs: []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}, Token: issuer.Create, Nodes: nodes,
 		}}),
 		Admission: plugins.New(plugins.Deps{
-			Informers: informers, Client: admin, Options: plugins.Options{Disable: []string{"UnsupportedFeatureWarning"}}, // the scripts test the resources
+			Informers: informers, Client: admin,
+			Authorizer: authorizer.AuthorizerFunc(func(context.Context, authorizer.Attributes) (authorizer.Decision, string, error) {
+				return authorizer.DecisionAllow, "", nil
+			}),
+			Options: plugins.Options{Disable: []string{"UnsupportedFeatureWarning"}}, // the scripts test the resources
 		}),
 		Logger: slog.New(slog.DiscardHandler),
 	})

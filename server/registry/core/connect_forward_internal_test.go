@@ -62,7 +62,7 @@ func TestUpgradeHeader(t *testing.T) {
 			text string
 		}{
 			"/proxy/echo":    {101, 2 * maxUpgradeHeader, "xxx"},
-			"/proxy/endless": {503, 0, "the header of the response exceeds 64 KiB"},
+			"/proxy/endless": {503, 0, "the header of the response exceeds 32 KiB"},
 		} {
 			conn, err := net.Dial("tcp", s.Listener.Addr().String())
 			if err != nil {
