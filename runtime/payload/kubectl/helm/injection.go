@@ -31,9 +31,10 @@ func (c *cluster) checkLookups(rendered *release.Release) error {
 	if len(c.lookups.tainted) == 0 || c.release.TrustTenants {
 		return nil
 	}
+	read := slices.Compact(slices.Sorted(slices.Values(c.lookups.tainted)))
 	refuse := func(format string, args ...any) error {
-		return helmchart.Fail("UntrustedLookup", "the chart looks up %s, and %s. Check that object. If all who can write it may act as the cluster's administrator, annotate the HelmChart with %s=true",
-			c.lookups.tainted[0], fmt.Sprintf(format, args...), helmchart.TrustAnnotation)
+		return helmchart.Fail("UntrustedLookup", "the chart looks up %s, which a tenant can write, and %s. Nothing was changed. If all who can write there may act as the cluster's administrator, annotate the HelmChart with %s=true",
+			strings.Join(read[:min(len(read), 5)], ", "), fmt.Sprintf(format, args...), helmchart.TrustAnnotation)
 	}
 	// Charts that keep passwords often refuse an upgrade without them.
 	blind, asked, err := c.renderBlind(rendered, rendered.Info.Status == releasecommon.StatusPendingUpgrade)
