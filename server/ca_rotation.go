@@ -32,7 +32,7 @@ func membersOf(s datastore) func(context.Context) map[string]bool {
 func (cp *controlPlane) makeCARotation() {
 	cp.caChanged = make(chan struct{}, 1)
 	cp.caRotation = carotation.New(carotation.Config{
-		Store: cp.state.store, PKI: cp.state.pki, Server: cp.cfg.NodeName, Names: cp.serving.Names,
+		Store: cp.state.store, PKI: cp.state.pki, Server: cp.cfg.NodeName, Names: cp.serving.Names, Settings: cp.cfg.sharedFingerprints(),
 		Members: membersOf(cp.state.store), Nodes: cp.nodesAuthorities, Changed: cp.caRotated,
 		EndTokens:   func(ctx context.Context) error { return cp.endTokens(ctx, cp.admin) },
 		Passphrases: cp.cfg.Backup.Fingerprints, Leaving: cp.leaveKeys, Logger: slog.Default(),

@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -179,6 +180,15 @@ func (c *Config) shared() map[string]json.RawMessage {
 		if text, err := json.Marshal(s.value); err == nil { // plain data, always marshals
 			all[s.keys[0]] = text
 		}
+	}
+	return all
+}
+
+// sharedFingerprints identifies the values of the cluster-wide settings, by their flags, so that servers can be compared.
+func (c *Config) sharedFingerprints() map[string]string {
+	all := map[string]string{}
+	for key, text := range c.shared() {
+		all[key] = fmt.Sprintf("%.6x", sha256.Sum256(text))
 	}
 	return all
 }

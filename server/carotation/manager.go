@@ -21,6 +21,8 @@ type Config struct {
 	Server string
 	// Names returns the names and addresses for this server's certificate.
 	Names func() pki.Names
+	// Settings are fingerprints of the settings that must be the same on all servers, by key.
+	Settings map[string]string
 	// Members returns the cluster's servers, and whether each one is reachable.
 	Members func(context.Context) map[string]bool
 	// Nodes returns the CA generation that each node reports, "" if it reports none.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"skiff/internal/pki"
@@ -17,6 +19,8 @@ type serverRecord struct {
 	Generation int64 `json:"generation"`
 	// Names are the names and addresses in the server's certificate.
 	Names pki.Names `json:"names"`
+	// Settings is Config.Settings.
+	Settings map[string]string `json:"settings,omitempty"`
 	// Replaces is set by versions that support ReplaceAll.
 	Replaces bool `json:"replaces,omitempty"`
 	// Recipient is the server's public key for the new secret, and Passphrases is the result of Config.Passphrases,
@@ -44,7 +48,7 @@ func (m *Manager) records(ctx context.Context) (map[string]serverRecord, error) 
 
 // writeRecord writes this server's record if it has changed.
 func (m *Manager) writeRecord(ctx context.Context, p *plan, all map[string]serverRecord) (err error) {
-	own := serverRecord{Generation: p.Generation, Names: m.cfg.Names(), Replaces: true}
+	own := serverRecord{Generation: p.Generation, Names: m.cfg.Names(), Settings: m.cfg.Settings, Replaces: true}
 	if p.Phase == Preparing {
 		if own.Recipient, err = m.recipient(p.ID); err != nil {
 			return fmt.Errorf("create a key to receive the new ones: %w", err)
@@ -73,6 +77,29 @@ func (m *Manager) writeRecord(ctx context.Context, p *plan, all map[string]serve
 func (m *Manager) Forget(ctx context.Context, server string) error {
 	_, err := m.cfg.Store.Txn(ctx, store.Op{Key: recordsKey + server, Expect: store.AnyRevision})
 	return err
+}
+
+// Recorded returns the names of all servers that have a record. That includes those that a restore or a recovery has left behind.
+func (m *Manager) Recorded(ctx context.Context) ([]string, error) {
+	all, err := m.records(ctx)
+	return slices.Sorted(maps.Keys(all)), err
+}
+
+// differences returns, for each setting on which the members disagree, the groups of those that have the same value.
+// A server whose version does not have the setting is in none of them.
+func differences(all map[string]serverRecord, members []string) map[string][][]string {
+	groups := map[string][][]string{}
+	for _, server := range members {
+		for key, value := range all[server].Settings {
+			if i := slices.IndexFunc(groups[key], func(g []string) bool { return all[g[0]].Settings[key] == value }); i >= 0 {
+				groups[key][i] = append(groups[key][i], server)
+			} else {
+				groups[key] = append(groups[key], []string{server})
+			}
+		}
+	}
+	maps.DeleteFunc(groups, func(_ string, g [][]string) bool { return len(g) == 1 })
+	return groups
 }
 
 // ServerNames returns the names and addresses in the certificates of all servers. isServer tells them from

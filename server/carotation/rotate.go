@@ -119,6 +119,8 @@ type Status struct {
 	// Servers and Nodes report for each name whether it has completed the phase.
 	Servers map[string]bool `json:"servers"`
 	Nodes   map[string]bool `json:"nodes"`
+	// Differences has, for each setting on which the servers disagree, the groups of those that have the same value.
+	Differences map[string][][]string `json:"differences,omitempty"`
 }
 
 // behind returns the servers and nodes that have not completed the phase.
@@ -157,6 +159,7 @@ func (m *Manager) Status(ctx context.Context) (*Status, error) {
 		r, ok := all[server]
 		s.Servers[server] = ok && r.Generation == p.Generation
 	}
+	s.Differences = differences(all, slices.Sorted(maps.Keys(s.Servers)))
 	for node, generation := range m.cfg.Nodes() {
 		if _, server := s.Servers[node]; server {
 			continue

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -175,7 +176,7 @@ var scarce = map[corev1.NodeConditionType]string{
 func shortages(n *corev1.Node, now time.Time) (list []Problem) {
 	for _, c := range n.Status.Conditions {
 		if what, ok := scarce[c.Type]; ok && c.Status == corev1.ConditionTrue {
-			list = append(list, Problem{fmt.Sprintf("node %s is short of %s%s", n.Name, what, since(c.LastTransitionTime.Time, now)), "free some there; until then, it may evict pods, and new ones may wait"})
+			list = append(list, Problem{fmt.Sprintf("node %s is short of %s%s", n.Name, what, since(c.LastTransitionTime.Time, now)), "free some there; until a few minutes after that, it may evict pods, and new ones may wait"})
 		}
 	}
 	return list
@@ -205,6 +206,16 @@ func certificates(ctx context.Context, o *Options, _ *Report) (list []Problem) {
 	}
 	if s.Phase.IsReplacing() {
 		list = append(list, Problem{"the replacement of all keys is not finished", "skiff certificate replace-all"})
+	}
+	for _, key := range slices.Sorted(maps.Keys(s.Differences)) {
+		var groups []string
+		for _, servers := range s.Differences[key] {
+			groups = append(groups, strings.Join(servers, " and "))
+		}
+		list = append(list, Problem{
+			fmt.Sprintf("the setting %s is not the same on %s", key, strings.Join(groups, " as on ")),
+			"set it on every server, and restart them; until then, its effect depends on which server answers or leads",
+		})
 	}
 	for _, c := range s.Certificates {
 		if left := c.Until.Sub(o.Now); left < soon {

@@ -104,9 +104,12 @@ func TestServer(t *testing.T) {
 		"/api/v1/nodes": corev1.NodeList{Items: []corev1.Node{
 			full, reporting("two", corev1.ConditionUnknown, ""), reporting("three", corev1.ConditionFalse, "no network\nyet"),
 		}},
-		"/api/v1/pods":  corev1.PodList{Items: []corev1.Pod{crash, twin, {Status: corev1.PodStatus{Phase: corev1.PodFailed}}, {Status: corev1.PodStatus{Phase: corev1.PodRunning}}}},
-		carotation.Path: carotation.StatusResponse{Certificates: []pki.Leaf{{Name: "server", Until: now.Add(48 * time.Hour)}, {Name: "client", Until: now.Add(9000 * time.Hour)}}},
-		"/metrics":      "skiff_backup_failures_total 4\nskiff_backup_last_success_timestamp_seconds 1.7e+09\n",
+		"/api/v1/pods": corev1.PodList{Items: []corev1.Pod{crash, twin, {Status: corev1.PodStatus{Phase: corev1.PodFailed}}, {Status: corev1.PodStatus{Phase: corev1.PodRunning}}}},
+		carotation.Path: carotation.StatusResponse{
+			Status:       carotation.Status{Differences: map[string][][]string{"pod-security": {{"box"}, {"three", "two"}}}},
+			Certificates: []pki.Leaf{{Name: "server", Until: now.Add(48 * time.Hour)}, {Name: "client", Until: now.Add(9000 * time.Hour)}},
+		},
+		"/metrics": "skiff_backup_failures_total 4\nskiff_backup_last_success_timestamp_seconds 1.7e+09\n",
 	}
 	disk := check.Check{Name: "data directory", Look: func(context.Context) check.Result {
 		return check.Result{Verdict: check.Warn, Found: "9 MiB free", Do: "free some space"}
@@ -121,6 +124,7 @@ func TestServer(t *testing.T) {
 		"node two does not report for 5m",
 		"node three is not ready for 5m: no network",
 		"pod shop/web-1 and 1 more: its container crashes again and again",
+		"the setting pod-security is not the same on box as on three and two",
 		"the certificate server expires in 2d",
 		"this server's backups fail",
 	}
