@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -25,9 +26,18 @@ func (cp *controlPlane) admission() membership.Admission {
 // members returns the handler that lists, removes and demotes servers.
 func (cp *controlPlane) members() *membership.Members {
 	return &membership.Members{
-		Store: cp.state.store, Self: cp.cfg.NodeName, Removed: cp.memberRemoved,
+		Store: cp.state.store, Self: cp.cfg.NodeName, Removed: cp.memberRemoved, LeftBehind: cp.leftBehind,
 		IsOtherBox: cp.isOtherBox, RecordKey: cp.nodeKeys.Record, Demoted: cp.memberDemoted,
 	}
+}
+
+// leftBehind returns the servers that a restore or a recovery has dropped, and whose names no box has joined with since.
+func (cp *controlPlane) leftBehind(ctx context.Context) ([]string, error) {
+	recorded, err := cp.caRotation.Recorded(ctx)
+	return slices.DeleteFunc(recorded, func(name string) bool {
+		n, err := cp.informers.Nodes().Lister().Get(name)
+		return cp.state.store.IsServer(name) || err == nil && !metav1.HasLabel(n.ObjectMeta, noderole.Label)
+	}), err
 }
 
 func (cp *controlPlane) nodeIsReady(name string) bool {

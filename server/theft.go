@@ -44,15 +44,20 @@ func (cp *controlPlane) revokeStored(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	servers, err := cp.leftBehind(ctx)
+	for _, server := range cp.state.store.Servers(ctx) {
+		servers = append(servers, server.ID)
+	}
 	err = errors.Join(
+		err,
 		cp.endTokens(ctx, client),
 		// Those that are approved would be signed by the new CAs. Nodes send theirs again.
 		client.CertificatesV1().CertificateSigningRequests().DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}),
 		certificates.Discard(ctx, client.CoreV1().Secrets(ingressconfig.Namespace)),
 	)
-	for _, server := range cp.state.store.Servers(ctx) {
+	for _, server := range servers {
 		// A server that was an agent has that key on its disk, and would use it if it became one again.
-		err = errors.Join(err, csrapproving.Revoke(ctx, client, server.ID))
+		err = errors.Join(err, csrapproving.Revoke(ctx, client, server))
 	}
 	if err != nil {
 		return err

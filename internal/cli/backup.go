@@ -230,7 +230,9 @@ func openBackup(c *cli.Context, dir string) (_ *backup.Archive, close func() err
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", name, err), r.Close())
 	}
 	if current, _ := pki.ReadHash(datadir.PKI(dir)); current != archive.Header.Authority && pki.IsCluster(datadir.PKI(dir), archive.Header.Authority) {
-		fmt.Fprintln(c.App.ErrWriter, "skiff: this backup has CAs and keys that were replaced since, and a restore brings them back. If they were stolen, run `skiff certificate replace-all` right after it")
+		fmt.Fprintln(c.App.ErrWriter, "skiff: this backup has CAs and keys that were replaced since, and a restore brings them back. The other boxes do not trust them, "+
+			"so other servers would go on as a cluster of their own: stop them first, and run `skiff rejoin` on each box afterwards. "+
+			"If the keys were stolen, run `skiff certificate replace-all` again when all have rejoined")
 	}
 	return archive, r.Close, nil
 }

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -44,6 +45,8 @@ type Members struct {
 	Store Store
 	// Self is the name of the server that serves Path.
 	Self string
+	// LeftBehind returns the servers that a restore or a recovery has dropped. Their Nodes and records are still there.
+	LeftBehind func(ctx context.Context) ([]string, error)
 	// Removed is called after a server was removed, to delete its Node and its other records.
 	Removed func(ctx context.Context, name string) Removal
 	// IsOtherBox is that of Admission. RecordKey makes a node's name belong to a public key in DER form.
@@ -71,12 +74,15 @@ func (m *Members) answer(r *http.Request) (any, error) {
 	return nil, adminapi.ErrMethod(r)
 }
 
-// remove removes a server from the cluster. It fails if there is no such server, so that users
+// remove removes a server from the cluster. It fails if the cluster knows no such server, so that users
 // notice a mistyped name.
 func (m *Members) remove(ctx context.Context, name string) (any, error) {
 	servers := m.Store.Servers(ctx)
 	if !slices.ContainsFunc(servers, func(s Member) bool { return s.ID == name }) {
-		return nil, apierrors.NewNotFound(schema.GroupResource{Resource: "servers"}, name)
+		if former, err := m.LeftBehind(ctx); !slices.Contains(former, name) {
+			return nil, cmp.Or[error](err, apierrors.NewNotFound(schema.GroupResource{Resource: "servers"}, name))
+		}
+		return m.Removed(ctx, name), nil
 	}
 	if err := m.removeServer(ctx, name, len(servers)); err != nil {
 		return nil, err

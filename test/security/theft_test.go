@@ -83,6 +83,58 @@ func TestStolenServer(t *testing.T) {
 	})
 }
 
+// TestRestoreAfterTheft takes the steps of docs/operations.md with a backup that has the stolen keys.
+func TestRestoreAfterTheft(t *testing.T) {
+	t.Parallel()
+	lan := host.NewNetwork(t)
+	box := func(name string) *host.Host { return host.New(t, host.Config{Network: lan, NodeName: name}) }
+	one, two, stolen := box("one"), box("two"), box("stolen")
+	one.Start("--disable-agent")
+	joining := func() []string {
+		return []string{"--server", one.URL(), "--token", strings.TrimSpace(one.Skiff("token", "create", "--role", "server"))}
+	}
+	two.Start(append(joining(), "--disable-agent")...)
+	stolen.StartAgent(one) // which gives its node a key that the cluster has on record
+	stolen.Stop()
+	stolen.Rejoin(append([]string{"server"}, joining()...)...)
+	eventually(t, "the node is known as a server's", func() error {
+		return errorUnless(one.Kubectl("get", "nodes", "-o", "name", "-l", "node-role.kubernetes.io/control-plane"), "stolen")
+	})
+	older := filepath.Join(one.Dir, "older")
+	one.Skiff("backup", "save", older)
+	stolen.Kill()
+	one.Skiff("certificate", "replace-all", "--remove", "stolen")
+
+	two.Stop()
+	one.Stop()
+	if r := one.Run("skiff", "backup", "restore", older); r.Code != 0 || !strings.Contains(r.Stderr, "stop them first") {
+		t.Fatalf("restore: exit code %d\n%s%s", r.Code, r.Stdout, r.Stderr)
+	}
+	one.Start("--disable-agent")
+	two.Rejoin(append([]string{"server", "--disable-agent"}, joining()...)...)
+	one.Skiff("certificate", "replace-all", "--remove", "stolen")
+	eventually(t, "nothing is left of the stolen server", func() error {
+		if left := two.Run("kubectl", "get", "nodes", "-o", "name"); left.Code != 0 || strings.Contains(left.Stdout, "node/stolen") {
+			return errors.New(left.Stdout + left.Stderr)
+		}
+		return nil
+	})
+
+	two.Stop()
+	two.Start("--disable-agent", "--pod-security", "baseline")
+	eventually(t, "the status shows that a protection is only on one server", func() error {
+		return errorUnless(one.Run("skiff", "status").Stdout, "the setting pod-security is not the same on one as on two")
+	})
+}
+
+// errorUnless returns the output as an error unless it contains the text.
+func errorUnless(output, text string) error {
+	if !strings.Contains(output, text) {
+		return errors.New(output)
+	}
+	return nil
+}
+
 // TestCopiedDisk replaces the keys of a single server, whose backups have a passphrase of the user's, in the middle
 // of a rotation.
 func TestCopiedDisk(t *testing.T) {
