@@ -25,7 +25,7 @@ type options struct {
 	// closedHost is why all routes of its hosts are closed, or nil.
 	closedHost error
 
-	useRegexp, sslRedirect, passthrough, canary, onlyHTTP bool
+	useRegexp, sslRedirect, passthrough, canary, onlyHTTP, exact bool
 }
 
 // annotations reads the annotations of one Ingress. Reading one makes it implemented; foreign.txt decides about the rest.
@@ -33,8 +33,10 @@ type annotations struct {
 	t *translator
 	object
 	// keys has the keys of the annotations by the names that ingress-nginx has for them, and unread the keys that are left.
-	keys    map[string]string
-	unread  map[string]bool
+	keys   map[string]string
+	unread map[string]bool
+	// names are those that have been looked for.
+	names   []string
 	verdict verdict
 	options
 }
@@ -65,15 +67,16 @@ func (t *translator) parseAnnotations(o object) options {
 	a.readAuth()
 	a.readSnippet("server-snippet")
 	a.readSnippet("configuration-snippet")
-	rest := judge(o, slices.Sorted(maps.Keys(a.unread)))
-	for _, err := range slices.Concat(a.verdict.closed, rest.closed) {
+	v := &a.verdict
+	v.judge(o, slices.Sorted(maps.Keys(a.unread)), a.names)
+	for _, err := range v.closed {
 		a.route.Error = cmp.Or(a.route.Error, t.close(o, err))
 	}
-	a.closedHost, a.onlyHTTP = cmp.Or(a.verdict.closedHost, rest.closedHost), rest.onlyHTTP
-	a.route.RedirectToHTTPS = a.route.RedirectToHTTPS || rest.onlyHTTPS
-	a.passthrough = a.passthrough && !rest.onlyHTTP
+	a.closedHost, a.onlyHTTP, a.exact = v.closedHost, v.onlyHTTP, v.exact
+	a.route.RedirectToHTTPS = a.route.RedirectToHTTPS || v.onlyHTTPS
+	a.passthrough = a.passthrough && !v.onlyHTTP
+	t.report(o, v)
 	t.checkOwnAnnotations(o)
-	t.warnIgnored(o, slices.Concat(a.verdict.ignored, rest.ignored))
 	return a.options
 }
 
@@ -81,15 +84,17 @@ func (t *translator) parseAnnotations(o object) options {
 func (a *annotations) findKeys() {
 	all := a.GetAnnotations()
 	for _, key := range slices.Sorted(maps.Keys(all)) {
-		if c, _ := controllerOf(key); c != nil {
-			a.unread[key] = true
-		}
+		a.unread[key] = true
 		if name, ok := strings.CutPrefix(key, annotationPrefix); ok && strings.TrimSpace(all[key]) != "" {
 			a.keys[name] = key
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(a.unread)) {
 		c, name := controllerOf(key)
+		// Only ingress-nginx has groups. Without one, other controllers replace the prefix, where it replaces the path.
+		if c == nil || name == "rewrite-target" && !groupReference.MatchString(all[key]) && all[a.keys[name]] != all[key] {
+			continue
+		}
 		if name = c.aliases[name]; name != "" && a.keys[name] == "" && strings.TrimSpace(all[key]) != "" {
 			a.keys[name] = key
 		} else if name != "" && all[a.keys[name]] == all[key] {
@@ -106,6 +111,7 @@ func (a *annotations) peek(name string) string {
 // text is like peek, for an annotation that is implemented.
 func (a *annotations) text(name string) string {
 	delete(a.unread, a.keys[name])
+	a.names = append(a.names, name)
 	return a.peek(name)
 }
 
@@ -123,7 +129,7 @@ func read[T any](a *annotations, name string, fallback T, parse func(string) (T,
 	if slices.ContainsFunc(tuning, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
 		a.t.warn(a.object, "InvalidAnnotation", "Ignoring the annotation %s: %q %v", a.keys[name], text, err)
 	} else {
-		a.refuse(name, "has a value that "+err.Error())
+		a.refuse(name, "needs to be corrected: its value "+err.Error())
 	}
 	return fallback
 }

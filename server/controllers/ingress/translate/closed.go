@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -16,15 +17,19 @@ import (
 // where they would otherwise close its routes. There is no wildcard, so that a protection that is added later is noticed.
 const ServeWithoutAnnotation = "skiff.io/serve-without"
 
-const maxServeWithout = 4 << 10
+const (
+	maxServeWithout = 4 << 10
+	// maxClosing is more keys than fit into an event.
+	maxClosing = 50
+)
 
 // closure returns why the routes of an object are closed, or nil if its owner does without what has the name.
 func closure(o object, name, why string) error {
 	listed := o.GetAnnotations()[ServeWithoutAnnotation]
-	if len(listed) <= maxServeWithout && slices.Contains(strings.Fields(strings.ReplaceAll(listed, ",", " ")), name) {
+	if len(listed) <= maxServeWithout && slices.Contains(splitList(listed), name) {
 		return nil
 	}
-	return fmt.Errorf("%s; to serve without it, add %s to the annotation %s of the %s", why, name, ServeWithoutAnnotation, o.title())
+	return fmt.Errorf("%s; to serve without it, also to everyone it would keep out, add %s to the annotation %s of the %s", why, name, ServeWithoutAnnotation, o.title())
 }
 
 // title names an object in a sentence.
@@ -46,13 +51,13 @@ type verdict struct {
 	// closed has the reasons to close its routes, and closedHost the first one that is for its whole hosts.
 	closed     []error
 	closedHost error
-	// ignored has the keys that have no effect.
-	ignored             []string
-	onlyHTTPS, onlyHTTP bool
+	// ignored has the keys that have no effect, and closing those that close, also beyond the limit for reasons.
+	ignored, closing           []string
+	onlyHTTPS, onlyHTTP, exact bool
 }
 
-// judge sorts the annotations of an object that have not been implemented. keys are sorted.
-func judge(o object, keys []string) (v verdict) {
+// judge sorts the annotations of an object that have not been implemented. keys are sorted. names are for suggest.
+func (v *verdict) judge(o object, keys, names []string) {
 	public := map[*vocabulary]bool{}
 	for key, value := range o.GetAnnotations() {
 		if c, name := controllerOf(key); c != nil && c.required != nil && c.required.matches(name, value) {
@@ -60,31 +65,37 @@ func judge(o object, keys []string) (v verdict) {
 		}
 	}
 	for _, key := range keys {
-		value := o.GetAnnotations()[key]
-		c, name := controllerOf(key)
+		value, meant := o.GetAnnotations()[key], cmp.Or(respell(key), key)
+		c, name := controllerOf(meant)
 		if c == nil || o.kind == "Service" && !c.onServices || strings.TrimSpace(value) == "" && c.required == nil {
 			continue
 		}
 		switch how := c.treatmentOf(name, value); {
 		case c.required != nil && !public[c]:
 			v.close(o, key, "is for a controller that does not serve everyone", false)
-		case how == quiet, o.kind == "Service" && (how == onlyHTTPS || how == onlyHTTP): // no controller reads those of routers there
+		case how == quiet, o.kind == "Service" && (how == onlyHTTPS || how == onlyHTTP || how == exact): // no controller reads those of routers there
 		case how == harmless:
 			v.ignored = append(v.ignored, key)
+		case meant != key:
+			v.close(o, key, "has an unknown prefix"+suggest(key, meant, names), how == closesHost)
+		case how == exact && o.kind == "Ingress":
+			v.exact = true
 		case how == onlyHTTPS && o.kind == "Ingress":
 			v.onlyHTTPS = true
 		case how == onlyHTTP && o.kind == "Ingress":
 			v.onlyHTTP = true
+		case c.knows(name) && o.kind == "Ingress":
+			v.close(o, key, "is not supported with this value", how == closesHost)
 		default:
-			v.close(o, key, "is not supported", how == closesHost)
+			v.close(o, key, "is not supported"+suggest(key, key, names), how == closesHost)
 		}
 	}
-	return v
 }
 
 // close adds an annotation that cannot be applied. why follows its name in a sentence.
 func (v *verdict) close(o object, key, why string, wholeHost bool) {
-	if len(v.closed) >= maxWarnings/2 && (!wholeHost || v.closedHost != nil) {
+	full := len(v.closed) >= maxWarnings/2 && (!wholeHost || v.closedHost != nil)
+	if full && len(v.closing) >= maxClosing {
 		return
 	}
 	err := closure(o, key, "the annotation "+key+" "+why)
@@ -92,14 +103,32 @@ func (v *verdict) close(o object, key, why string, wholeHost bool) {
 		v.ignored = append(v.ignored, key)
 		return
 	}
+	if v.closing = append(v.closing, key); full {
+		return
+	}
 	if v.closed = append(v.closed, err); wholeHost {
 		v.closedHost = cmp.Or(v.closedHost, err)
 	}
 }
 
-func (t *translator) warnIgnored(o object, keys []string) {
-	if len(keys) > 0 {
-		t.warn(o, "UnsupportedAnnotation", "These annotations have no effect: %s", strings.Join(keys, ", "))
+// shellWord matches what needs no quotes. An administrator may paste a command with a tenant's text.
+var shellWord = regexp.MustCompile(`^[\w./-]+$`)
+
+// report tells the owner of an object which annotations have no effect, and how to do without all that close its routes.
+// The command repeats what is overridden already, which the clients of a closed route must not learn.
+func (t *translator) report(o object, v *verdict) {
+	if len(v.closing) > 0 {
+		listed := o.GetAnnotations()[ServeWithoutAnnotation]
+		names := slices.DeleteFunc(splitList(listed[:min(len(listed), maxServeWithout)]), func(name string) bool { return !shellWord.MatchString(name) })
+		target := strings.ToLower(o.kind) + " " + o.GetName()
+		if o.GetNamespace() != "" {
+			target += " -n " + o.GetNamespace()
+		}
+		t.warn(o, "Unprotected", "If the annotations cannot be corrected, and the application is safe without them for everyone who can reach it, run: kubectl annotate --overwrite %s %s=%s",
+			target, ServeWithoutAnnotation, strings.Join(append(names, v.closing...), ","))
+	}
+	if len(v.ignored) > 0 {
+		t.warn(o, "UnsupportedAnnotation", "These annotations have no effect: %s", strings.Join(v.ignored, ", "))
 	}
 }
 
@@ -114,9 +143,10 @@ type section struct {
 func (t *translator) check(o object, namespace, name string) error {
 	whole, part := section{object: o.source()}, section{o.source(), namespace, name}
 	if _, done := t.checked[whole]; !done {
-		v := judge(o, slices.Sorted(maps.Keys(o.GetAnnotations())))
+		var v verdict
+		v.judge(o, slices.Sorted(maps.Keys(o.GetAnnotations())), nil)
 		t.checked[whole] = cmp.Or(v.closed...)
-		t.warnIgnored(o, v.ignored)
+		t.report(o, &v)
 	}
 	if _, done := t.checked[part]; !done {
 		t.checked[part] = cmp.Or(t.checked[whole], t.checkPolicies(o, namespace, name))

@@ -43,7 +43,7 @@ func TestUnknownCloses(t *testing.T) {
 			wantClosed(t, strings.Replace(prefix, "*", "new", 1)+"invented-next-year", value)
 		}
 	}
-	kinds := []string{"#", "annotations", "policy", "services", "unless", "quiet", "harmless", "nginx", "https", "http", "host"}
+	kinds := []string{"#", "annotations", "policy", "services", "unless", "quiet", "harmless", "nginx", "https", "http", "exact", "host"}
 	for line := range strings.Lines(foreignText) {
 		if words := strings.Fields(line); len(words) > 0 && !slices.Contains(kinds, words[0]) {
 			t.Errorf("foreign.txt has the line %q", line)
@@ -114,7 +114,41 @@ zalando.org/skipper-filter oauthTokeninfoAllScope("uid")
 caddy.ingress.kubernetes.io/rewrite-to /public
 tailscale.com/tags tag:k8s
 k8s.ngrok.com/traffic-policy oauth
-higress.io/whitelist-source-range 10.0.0.0/8`) {
+higress.io/whitelist-source-range 10.0.0.0/8
+nginx/enable-global-auth true
+nginx/custom-headers shop/headers
+nginx/ssl-ciphers HIGH
+nginx.org/ssl-ciphers HIGH
+haproxy-ingress.github.io/ssl-cipher-suites TLS_AES_256_GCM_SHA384
+alb.ingress.kubernetes.io/ssl-policy ELBSecurityPolicy-TLS13-1-3-2021-06
+nginx/server-snippet proxy_ssl_verify on;
+nginx/server-snippet return 302 https://login.test/;
+nginx/configuration-snippet return 301 https://$host$request_uri;
+nginx/configuration-snippet rewrite ^/admin https://login.test/ redirect;
+nginx/configuration-snippet rewrite ^ https://login.test/ last;
+nginx/configuration-snippet if ($cookie_user = "") { return 302 https://login.test/; }
+ingress.kubernetes.io/rewrite-target /public
+traefik.ingress.kubernetes.io/router.pathmatcher PathRegexp
+traefik.frontend.auth.basic ann:hash
+traefik.frontend.auth.forward.address https://auth.test/
+traefik.frontend.whiteList.sourceRange 10.0.0.0/8
+traefik.frontend.entryPoints internal
+traefik.frontend.rule.type PathPrefixStrip
+traefik.backend.maxconn.amount 5
+traefik.http.routers.shop.middlewares auth
+traefik.ingress.kubernetes.io.router.middlewares auth
+traefik.kubernetes.io/router.middlewares auth
+nginx.kubernetes.io/auth-url https://auth.test/
+nginx.ingress.kubernetes.io.auth-url https://auth.test/
+nginx.ingress.kubernetes.io-limit-rps 5
+nginx.ingress.k8s.io/limit-rps 5
+nginx.ingress.kubernets.io/limit-rps 5
+ingress.nginx.kubernetes.io/limit-rps 5
+nignx.ingress.kubernetes.io/force-ssl-redirect true
+konghq.io/plugins key-auth
+haproxy.ogr/allow-list 10.0.0.0/8
+internal.example.com/whitelist-source-range 10.0.0.0/8
+auth-url https://auth.test/`) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		wantClosed(t, key, value)
 	}
@@ -139,11 +173,79 @@ nginx.org/websocket-services web
 alb.ingress.kubernetes.io/listen-ports [{"HTTP": 80}, {"HTTPS": 443}]
 ingress.pomerium.io/allow_public_unauthenticated_access true
 cert-manager.io/cluster-issuer letsencrypt
+nginx.ingress.kubernetes.io/configuration-snippet proxy_set_header Accept-Encoding ""; sub_filter '</head>' '<link href="a.css"></head>'; sub_filter_once on;
+nginx.ingress.kubernetes.io/server-snippet proxy_ssl_verify off;
+ingress.kubernetes.io/upstream-max-fails 2
+ingress.kubernetes.io/upstream-fail-timeout 60
+ingress.kubernetes.io/rewrite-target /
+traefik.frontend.priority 10
+traefik.backend.loadbalancer.stickiness true
+nginx.kubernetes.io/proxy-body-size 8m
+nignx.ingress.kubernetes.io/proxy-read-timeout 60
+app.kubernetes.io/name shop
+service.kubernetes.io/topology-mode auto
+networking.k8s.io/owner shop
+external-dns.alpha.kubernetes.io/ingress-hostname-source annotation-only
+field.cattle.io/ingressState {}
+ingress-nginx-version 1.12
 example.com/auth-team a`) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if r, _ := annotated(t, key, value); r.Error != nil || r.RedirectToHTTPS {
+		if r, _ := annotated(t, strings.Replace(key, "nginx/", annotationPrefix, 1), value); r.Error != nil || r.RedirectToHTTPS {
 			t.Errorf("%s: the error is %v, and the redirect %t", line, r.Error, r.RedirectToHTTPS)
 		}
+	}
+}
+
+func TestImplemented(t *testing.T) {
+	const snippet, traefik = annotationPrefix + "configuration-snippet", "traefik.ingress.kubernetes.io/"
+	for _, tc := range []struct{ key, value, want string }{
+		{snippet, "return 308 https://new.test$request_uri; return 302 https://later.test/;", "redirect:{status:308,scheme:https,host:new.test}"},
+		{snippet, "rewrite ^ https://new.test$request_uri? permanent;", "redirect:{status:301,scheme:https,host:new.test}"},
+		{"ingress.kubernetes.io/rewrite-target", "/$2", "path:{type:Regexp,value:/${2}}"},
+		{traefik + "router.pathmatcher", "Path", "path:{type:Exact,value:/a}"},
+		{"traefik.frontend.rule.type", "Path", "path:{type:Exact,value:/a}"},
+		{traefik + "router.entrypoints", "https", "redirectToHTTPS:true"},
+		{traefik + "router.entrypoints", "websecure", "redirectToHTTPS:true"},
+		{"traefik.frontend.entryPoints", "https", "redirectToHTTPS:true"},
+	} {
+		c := newCluster(t)
+		c.add(fmt.Sprintf("{metadata: {name: site, annotations: {%q: %q}}, spec: {rules: [{host: shop.test, http: {paths: [{path: /a, backend: WEB}]}}]}}", tc.key, tc.value))
+		if got := describe(Translate(c.Input)); !strings.Contains(got, tc.want) || strings.Contains(got, "error:") {
+			t.Errorf("%s: %s: got %s, want %s", tc.key, tc.value, got, tc.want)
+		}
+	}
+}
+
+func TestAdvice(t *testing.T) {
+	const n = annotationPrefix
+	for _, tc := range []struct {
+		annotations []string
+		want        string
+	}{
+		{[]string{n + "whitelist-source-range", "10.0.0.0/8 192.0.2.1"}, "with commas between them, like 10.0.0.0/8,192.0.2.1; to serve without it, also to everyone"},
+		{[]string{n + "whitelist-source-ranges", "10.0.0.0/8"}, "did you mean " + n + "whitelist-source-range?"},
+		{[]string{n + "Auth-Type", "basic"}, "did you mean " + n + "auth-type?"},
+		{[]string{"nginx.kubernetes.io/denylist-source-rnage", "10.0.0.0/8"}, "did you mean " + n + "denylist-source-range?"},
+		{[]string{"nginx.ingress.kubernetes.io.auth-url", "x"}, "did you mean " + n + "auth-url?"},
+		{[]string{n + "auth-tls-secret", "x"}, "auth-tls-secret is not supported;"},
+		{[]string{"octavia.ingress.kubernetes.io/whitelist-source-range", "10.0.0.0/8"}, "did you mean " + n + "whitelist-source-range?"},
+		{[]string{"ingress.kubernetes.io/rewrite-target", "/public"}, "is not supported with this value"},
+		{[]string{n + "proxy-ssl-verify", "on"}, "is not supported with this value"},
+		{[]string{n + "configuration-snippet", "proxy_set_header X-User $remote_user;"}, `"proxy_set_header" that is supported, but not with these arguments`},
+		{[]string{n + "configuration-snippet", "sub_filter a b;"}, "have no effect: sub_filter"},
+		{
+			[]string{"nginx.org/a", "x", "nginx.org/b", "x", "nginx.org/c", "x", "nginx.org/d", "x", "nginx.org/e", "x", "nginx.org/f", "x", "nginx.org/g", "x", ServeWithoutAnnotation, "nginx.org/g, $(reboot) Lock/a"},
+			"kubectl annotate --overwrite ingress site -n shop skiff.io/serve-without=nginx.org/g,Lock/a,nginx.org/a,nginx.org/b,nginx.org/c,nginx.org/d,nginx.org/e,nginx.org/f}",
+		},
+	} {
+		if _, warnings := annotated(t, tc.annotations...); !strings.Contains(warnings, tc.want) {
+			t.Errorf("%q: the warnings are %s, want %s", tc.annotations, warnings, tc.want)
+		}
+	}
+	c := newCluster(t)
+	c.add("{metadata: {name: site, annotations: {kubernetes.io/ingress.class: traefik}}, spec: {defaultBackend: WEB}}")
+	if got := describe(Translate(c.Input)); !strings.Contains(got, `there is no IngressClass "traefik"`) {
+		t.Errorf("with an unknown class: %s", got)
 	}
 }
 

@@ -20,6 +20,7 @@ const (
 	harmless   treatment = "harmless"
 	onlyHTTPS  treatment = "https"
 	onlyHTTP   treatment = "http"
+	exact      treatment = "exact"
 	unless     treatment = "unless"
 )
 
@@ -55,6 +56,11 @@ func (v *vocabulary) treatmentOf(name, value string) treatment {
 		}
 	}
 	return closes
+}
+
+// knows reports whether a name is implemented or harmless with some value.
+func (v *vocabulary) knows(name string) bool {
+	return v.aliases[name] != "" || slices.ContainsFunc(v.entries, func(e entry) bool { return e.name == name && len(e.values) > 0 })
 }
 
 // vocabularies is the content of foreign.txt.
@@ -108,7 +114,7 @@ func (all *vocabularies) add(v *vocabulary, line, word string) {
 func controllerOf(key string) (v *vocabulary, name string) {
 	all := foreign()
 	domain, name, _ := strings.Cut(key, "/")
-	key = strings.ToLower(domain) + "/" + name
+	key = strings.ToLower(domain) + key[len(domain):]
 	for _, prefix := range all.prefixes {
 		if rest, ok := strings.CutPrefix(key, prefix); ok {
 			return all.annotations[prefix], rest

@@ -34,6 +34,8 @@ func (t *translator) selectIngresses() {
 	for _, ing := range oldestFirst(t.Ingresses) {
 		if c := t.classOf(ing); c != nil && c.Spec.Controller == IngressController {
 			t.out.Ingresses = append(t.out.Ingresses, ing)
+		} else if name := className(ing); c == nil && name != "" {
+			t.warn(ingressObject(ing), "UnknownClass", "Skiff does not serve this Ingress, because there is no IngressClass %.253q. Unless another controller serves it, choose another class, or create this one with the controller %s", name, IngressController)
 		}
 	}
 	if len(t.out.Ingresses) > 0 {
@@ -43,7 +45,11 @@ func (t *translator) selectIngresses() {
 }
 
 func (t *translator) classOf(ing *networkingv1.Ingress) *networkingv1.IngressClass {
-	return t.ingressClasses[ptr.Deref(ing.Spec.IngressClassName, ing.Annotations[legacyClassAnnotation])]
+	return t.ingressClasses[className(ing)]
+}
+
+func className(ing *networkingv1.Ingress) string {
+	return ptr.Deref(ing.Spec.IngressClassName, ing.Annotations[legacyClassAnnotation])
 }
 
 // checkIngress returns why its class or a policy closes an Ingress, or nil.
@@ -214,6 +220,8 @@ func (i *ingress) addPath(host string, path networkingv1.HTTPIngressPath) {
 		m.Path.Type = ingressconfig.Exact
 	case i.options.useRegexp:
 		m.Path = ingressconfig.Condition{Type: ingressconfig.Regexp, Value: "(?i)^(?:" + value + ")"}
+	case pathType == networkingv1.PathTypeImplementationSpecific && i.options.exact && !strings.Contains(value, "{"): // a pattern in Traefik 2
+		m.Path.Type = ingressconfig.Exact
 	case pathType == networkingv1.PathTypePrefix || value == "/":
 		m = prefixMatch(value)
 	}

@@ -165,17 +165,18 @@ func (t *translator) mayUse(o object, host string, namespaces ...string) bool {
 		}
 		t.refusedHosts[key] = refusal
 	}
+	move := "An administrator of the cluster can move it by adding " + host + "=" + namespaces[0] + " to the annotation " + HostOwnersAnnotation + " of the class"
 	switch obstacle, owner := refusal.obstacle, refusal.owner; {
 	case owner.Namespace == "":
 		t.warn(o, "LimitExceeded", "Ignoring the host %s, because the namespace has %d already", host, grant.MaxHosts)
 	case host == "":
 		t.warn(o, "HostConflict", "Ignoring the rules without a host, because the annotation %s of the class gives them to the namespace %s", HostOwnersAnnotation, owner.Namespace)
 	case !owner.Until.IsZero():
-		t.warn(o, "HostConflict", "Ignoring the host %s, because the namespace %s has used %s, and keeps it until %s. An administrator of the cluster can move it with the annotation %s of the class",
-			host, owner.Namespace, obstacle, owner.Until.UTC().Format(time.RFC3339), HostOwnersAnnotation)
+		t.warn(o, "HostConflict", "Ignoring the host %s, because the namespace %s has used %s, and keeps it until %s. %s",
+			host, owner.Namespace, obstacle, owner.Until.UTC().Format(time.RFC3339), move)
 	default:
-		t.warn(o, "HostConflict", "Ignoring the host %s, because the namespace %s has %s. An Ingress or Gateway there can share it with the annotation %s",
-			host, owner.Namespace, obstacle, AllowedNamespacesAnnotation)
+		t.warn(o, "HostConflict", "Ignoring the host %s, because the namespace %s has %s. An Ingress or Gateway there can share it with the annotation %s. %s",
+			host, owner.Namespace, obstacle, AllowedNamespacesAnnotation, move)
 	}
 	return false
 }

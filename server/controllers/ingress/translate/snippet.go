@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -63,7 +64,18 @@ var harmlessDirectives = strings.Fields(`
 	proxy_busy_buffers_size proxy_cache proxy_cache_ proxy_connect_timeout proxy_headers_hash_ proxy_http_version proxy_ignore_client_abort
 	proxy_intercept_errors proxy_max_temp_file_size proxy_next_upstream proxy_next_upstream_ proxy_no_cache proxy_pass_header
 	proxy_read_timeout proxy_redirect proxy_request_buffering proxy_send_timeout proxy_socket_keepalive proxy_ssl_name proxy_ssl_server_name
-	proxy_temp_file_write_size rewrite_log send_timeout sendfile server_name_in_redirect server_tokens tcp_nodelay tcp_nopush underscores_in_headers`)
+	proxy_temp_file_write_size rewrite_log send_timeout sendfile server_name_in_redirect server_tokens sub_filter sub_filter_
+	tcp_nodelay tcp_nopush underscores_in_headers`)
+
+// switches are directives for protections, which are harmless with the argument off.
+var switches = []string{"auth_basic", "auth_request", "grpc_ssl_verify", "modsecurity", "proxy_ssl_verify", "ssl_verify_client"}
+
+func isHarmless(words []string) bool {
+	return slices.Contains(switches, words[0]) && slices.Equal(words[1:], []string{"off"}) ||
+		slices.ContainsFunc(harmlessDirectives, func(h string) bool {
+			return h == words[0] || strings.HasSuffix(h, "_") && strings.HasPrefix(words[0], h)
+		})
+}
 
 // usualHeaders has the values with which a directive asks for the request header that backends get anyway.
 var usualHeaders = map[string][]string{
@@ -76,52 +88,73 @@ var usualHeaders = map[string][]string{
 // readSnippet applies the directives that routes can express. Any that is not harmless either closes them.
 func (a *annotations) readSnippet(name string) {
 	directives, err := parseSnippet(a.text(name))
+	wholeHost := name == "server-snippet"
 	var ignored []string
 	for _, words := range directives {
-		if slices.ContainsFunc(harmlessDirectives, func(h string) bool {
-			return h == words[0] || strings.HasSuffix(h, "_") && strings.HasPrefix(words[0], h)
-		}) {
+		if isHarmless(words) {
 			ignored = append(ignored, words[0])
-		} else if !a.applyDirective(words[0], words[1:]) && err == nil {
-			err = unsupportedDirective(words)
+		} else if known, ok := a.applyDirective(words[0], words[1:], wholeHost); !ok && known {
+			err = cmp.Or(err, fmt.Errorf("has a directive %q that is supported, but not with these arguments or variables", words[0]))
+		} else if !ok {
+			err = cmp.Or(err, unsupportedDirective(words))
 		}
 	}
 	if err != nil {
-		a.verdict.close(a.object, a.keys[name], err.Error(), name == "server-snippet")
+		a.verdict.close(a.object, a.keys[name], err.Error(), wholeHost)
 	} else if len(ignored) > 0 {
 		a.t.warn(a.object, "UnsupportedAnnotation", "These directives in %s have no effect: %s", a.keys[name], strings.Join(ignored, ", "))
 	}
 }
 
-// applyDirective reports whether it has understood all of a directive.
-func (a *annotations) applyDirective(name string, args []string) bool {
+// applyDirective reports whether it knows a directive, and whether it has understood all of it.
+func (a *annotations) applyDirective(name string, args []string, wholeHost bool) (known, ok bool) {
 	request, response := &a.route.RequestHeaders, &a.route.ResponseHeaders
 	if name == "add_header" && len(args) == 3 && args[2] == "always" {
 		args = args[:2]
 	}
 	switch name {
 	case "proxy_set_header", "grpc_set_header":
-		return len(args) == 2 && a.setRequestHeader(http.CanonicalHeaderKey(args[0]), args[1])
+		return true, len(args) == 2 && a.setRequestHeader(http.CanonicalHeaderKey(args[0]), args[1])
 	case "add_header":
-		return len(args) == 2 && addChange(response, ingressconfig.HeaderChange{Name: args[0], Add: args[1]})
+		return true, len(args) == 2 && addChange(response, ingressconfig.HeaderChange{Name: args[0], Add: args[1]})
 	case "proxy_hide_header":
 		// nginx hides the backend's header, not one that is added.
 		var hidden []ingressconfig.HeaderChange
-		ok := len(args) == 1 && addChange(&hidden, ingressconfig.HeaderChange{Name: args[0], Remove: true})
+		ok = len(args) == 1 && addChange(&hidden, ingressconfig.HeaderChange{Name: args[0], Remove: true})
 		*response = append(hidden, *response...)
-		return ok
+		return true, ok
 	case "more_set_headers", "more_clear_headers":
-		return replaceHeaders(response, args)
+		return true, replaceHeaders(response, args)
 	case "more_set_input_headers", "more_clear_input_headers":
-		return replaceHeaders(request, args)
+		return true, replaceHeaders(request, args)
 	case "client_max_body_size":
 		var err error
 		if len(args) == 1 && args[0] != "" {
 			a.route.MaxBodySize, err = parseSize(args[0])
-			return err == nil
+			return true, err == nil
 		}
+		return true, false
+	case "return", "rewrite":
+		// In a server, they also keep requests from the paths of other Ingresses.
+		return !wholeHost, !wholeHost && a.redirectAll(name, args)
 	}
-	return false
+	return slices.Contains(switches, name), false
+}
+
+// redirectAll accepts "return STATUS URL" and "rewrite ^ URL FLAG". The first redirect counts.
+func (a *annotations) redirectAll(name string, args []string) bool {
+	if name == "rewrite" && len(args) == 3 && args[0] == "^" {
+		args = []string{map[string]string{"permanent": "301", "redirect": "302"}[args[2]], strings.TrimSuffix(args[1], "?")}
+	} else if name == "rewrite" || len(args) != 2 {
+		return false
+	}
+	status, statusErr := parseRedirectStatus(args[0])
+	to, err := parseRedirect(args[1])
+	if statusErr != nil || err != nil {
+		return false
+	}
+	to.Status, a.route.Redirect = status, cmp.Or(a.route.Redirect, to)
+	return true
 }
 
 func (a *annotations) setRequestHeader(name, value string) bool {

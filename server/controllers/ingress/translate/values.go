@@ -132,7 +132,7 @@ func parseList(text string) (values []string, err error) {
 	return values, err
 }
 
-var errRanges = errors.New("is not a list of addresses and CIDRs")
+var errRanges = errors.New("is not a list of addresses and CIDRs with commas between them, like 10.0.0.0/8,192.0.2.1")
 
 // parseRanges accepts a list of CIDRs and addresses.
 func parseRanges(text string) (ranges []netip.Prefix, err error) {
