@@ -36,7 +36,12 @@ func TestHeavyBodies(t *testing.T) {
 	const pod, seed = "/api/v1/namespaces/default/pods", "/api/v1/namespaces/default/pods/seed"
 	items := "[{}" + strings.Repeat(",{}", 30_000) + "]"
 	object := `{"apiVersion":"v1","kind":"Pod","metadata":{"name":"seed"},"spec":{"containers":` + items + `}}`
+	// Each duplicate is an error that begins with the key.
+	duplicates := `{"` + strings.Repeat("k", 1<<20) + `":{"a":1` + strings.Repeat(`,"a":1`, 100) + `}}`
 	for _, c := range []struct{ method, path, typ, body string }{
+		{http.MethodPatch, seed, "application/merge-patch+json", duplicates},
+		{http.MethodPatch, seed, "application/strategic-merge-patch+json", duplicates},
+		{http.MethodPatch, seed, "application/json-patch+json", `[{"op":"test","path":"/spec","value":` + duplicates + `}]`},
 		{http.MethodPost, pod, "application/json", object},
 		{http.MethodPost, pod, "application/yaml", "spec:\n containers:\n" + strings.Repeat(" - a:\n", 100_000)},
 		{http.MethodPut, seed + "/status", "application/json", object},

@@ -15,6 +15,10 @@ const (
 // maxDepth is where JSON and protobuf become too heavy whatever they contain.
 const maxDepth = 10_000
 
+// shortPath is the length in bytes up to which the path of a value counts as part of Item. Errors and warnings about
+// values begin with their paths, so a long key is copied for each value below it.
+const shortPath = 512
+
 // tooHeavy exceeds every limit.
 const tooHeavy = 1 << 40
 
@@ -28,6 +32,8 @@ type level struct {
 	// next is the shape of the value after the last key.
 	next              *shape
 	object, key, used bool
+	// outer is the length of the keys above it, and path that with its last key.
+	outer, path int
 }
 
 func weighJSON(data []byte, root *shape) (n int64) {
@@ -48,7 +54,7 @@ func weighJSON(data []byte, root *shape) (n int64) {
 			if s != nil && s.custom {
 				s = untyped
 			}
-			n, open = n+size, append(open, level{shape: s, object: c == '{', key: c == '{'})
+			n, open = n+size, append(open, level{shape: s, object: c == '{', key: c == '{', outer: top.path, path: top.path})
 		case '"':
 			end := endOfString(data, i)
 			if top.key {
@@ -82,7 +88,7 @@ func endOfString(data []byte, i int) int {
 
 // member begins a member of an object, and returns its weight without the value.
 func (l *level) member(quoted []byte) (n int64) {
-	l.key, l.next = false, nil
+	l.key, l.next, l.path = false, nil, l.outer+len(quoted)
 	switch {
 	case l.shape == nil || len(quoted) < 2:
 	case l.shape == untyped:
@@ -118,6 +124,7 @@ func (l *level) value() (s *shape, n int64) {
 	case l.shape != nil: // bytes can be a list of numbers
 		s, n = nil, 1
 	}
+	n += int64(max(0, l.path-shortPath))
 	if s == untyped {
 		return s, n + untypedValue
 	}
