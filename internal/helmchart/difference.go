@@ -6,22 +6,25 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
 // Unexplained returns the first of a chart's objects that differs by more than a tenant may decide from those that the
-// chart has without the tenant's input, or nil. namespace is that of the release. The tenant may decide:
+// chart has without the tenant's input, or nil. namespace is that of the release, and isSetting is IsSetting for all charts there.
+// The tenant may decide:
 //
 //   - that an object is left out;
 //   - the Secrets and ConfigMaps of that namespace, unless it is kube-system, where a Secret can be a join token;
-//   - strings, and the keptFields, in other objects of that namespace, unless they grant rights or install charts;
+//   - strings, and the keptFields, in other objects of that namespace, unless a tenant could not write them at will;
 //   - the caBundle of any object, which comes from the Secret with the key of a webhook.
-func Unexplained(objects, without []*unstructured.Unstructured, namespace string) *unstructured.Unstructured {
+func Unexplained(objects, without []*unstructured.Unstructured, namespace string, isSetting func(kind, name string) bool) *unstructured.Unstructured {
 	without = slices.Clone(without)
 	for _, o := range objects {
 		kind := o.GroupVersionKind().GroupKind()
-		local := o.GetNamespace() == namespace && kind.Group != "rbac.authorization.k8s.io" && kind.Group != Group
-		isData := local && kind.Group == "" && (kind.Kind == "Secret" || kind.Kind == "ConfigMap")
-		if isData && namespace != metav1.NamespaceSystem {
+		isData := kind.Group == "" && (kind.Kind == "Secret" || kind.Kind == "ConfigMap")
+		isInput := isData && (len(ReleasesOf(o)) > 0 || isSetting(kind.Kind, o.GetName()))
+		local := o.GetNamespace() == namespace && !isInput && !isRestricted(kind)
+		if local && isData && namespace != metav1.NamespaceSystem {
 			continue
 		}
 		fits := func(other *unstructured.Unstructured) bool {
@@ -38,6 +41,11 @@ func Unexplained(objects, without []*unstructured.Unstructured, namespace string
 		without = slices.Delete(without, i, i+1)
 	}
 	return nil
+}
+
+// isRestricted reports whether objects of a kind grant rights, install charts, or direct traffic to addresses.
+func isRestricted(kind schema.GroupKind) bool {
+	return slices.Contains([]string{"rbac.authorization.k8s.io", Group, "discovery.k8s.io"}, kind.Group) || kind == schema.GroupKind{Kind: "Endpoints"}
 }
 
 // keptFields are those that charts copy from their installed objects, because the cluster has set them, or compute from Secrets.

@@ -17,6 +17,9 @@ func TestUnexplained(t *testing.T) {
 		return "{apiVersion: " + version + ", kind: " + kind + ", metadata: {name: a, namespace: '" + namespace + "'}, " + rest + "}\n"
 	}
 	pod := func(spec string) string { return object("Pod", "shop", "spec: {"+spec+"}") }
+	secret := func(meta, data string) string {
+		return strings.Replace(object("Secret", "shop", "data: {"+data+"}"), "name: a", meta, 1)
+	}
 	for _, tt := range []struct {
 		name, namespace, with, without string
 		allowed                        bool
@@ -31,6 +34,11 @@ func TestUnexplained(t *testing.T) {
 		{"a password in kube-system", "kube-system", object("Secret", "kube-system", "data: {a: b}"), object("Secret", "kube-system", "data: {a: x}"), true},
 
 		{"a further Secret in kube-system", "kube-system", object("Secret", "kube-system", ""), "", false},
+		{"a record by its name", "shop", secret("name: sh.helm.release.v1.app.v99", ""), secret("name: a", ""), false},
+		{"a record by its labels", "shop", secret("name: a, labels: {owner: helm}", ""), secret("name: a", ""), false},
+		{"a Secret with settings is added", "shop", secret("name: values", ""), secret("name: a", ""), false},
+		{"a Secret with settings is changed", "shop", secret("name: values", "a: b"), secret("name: values", "a: c"), false},
+		{"an endpoint", "shop", object("Endpoints", "shop", "ip: a"), object("Endpoints", "shop", "ip: b"), false},
 		{"a Secret elsewhere", "shop", object("Secret", "other", "data: {a: b}"), object("Secret", "other", "data: {a: x}"), false},
 		{"a further object", "shop", pod(""), "", false},
 		{"an object twice", "shop", pod("") + pod(""), pod(""), false},
@@ -53,7 +61,7 @@ func TestUnexplained(t *testing.T) {
 			}
 			return all
 		}
-		if o := Unexplained(parse(tt.with), parse(tt.without), tt.namespace); (o == nil) != tt.allowed {
+		if o := Unexplained(parse(tt.with), parse(tt.without), tt.namespace, func(_, name string) bool { return name == "values" }); (o == nil) != tt.allowed {
 			t.Errorf("%s: got %v", tt.name, o)
 		}
 	}

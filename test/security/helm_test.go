@@ -131,6 +131,8 @@ func (c *tenantChart) refusesInjections() {
 	for _, attack := range []struct{ key, value, want string }{
 		{"text", "a" + binding + "a: b\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: rest}\ndata:", "ClusterRoleBinding taken"},
 		{"text", "a" + binding + "helm.sh/hook: pre-upgrade\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: rest}\ndata:", "ClusterRoleBinding taken"},
+		{"text", "a\n---\napiVersion: v1\nkind: Secret\nmetadata: {name: sh.helm.release.v1.app.v99}\nstringData:", "Secret sh.helm.release.v1.app.v99"},
+		{"text", "a\n---\napiVersion: v1\nkind: Secret\nmetadata: {name: values}\nstringData:", "Secret values"},
 		{"user", "mallory", "ClusterRoleBinding app"},
 		{"template", `{{ lookup "v1" "Secret" "kube-system" "" | toJson }}`, "/namespaces/kube-system/secrets"},
 	} {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -26,7 +25,7 @@ func (p Plugin) validateInput(ctx context.Context, a *admission.Attributes) erro
 	if identity.IsOwn(a.User) && sameContent(a.Object, a.OldObject) {
 		return nil // a storage migration, which may only patch
 	}
-	releases := slices.Compact(slices.Concat(releasesOf(a.Object), releasesOf(a.OldObject)))
+	releases := slices.Compact(slices.Concat(helmchart.ReleasesOf(a.Object), helmchart.ReleasesOf(a.OldObject)))
 	// Controllers with rights in all namespaces delete and rewrite objects, but some also write what a tenant dictates.
 	forgeable := len(releases) > 0 && a.Operation != admission.Delete && !sameContent(a.Object, a.OldObject)
 	if forgeable && p.may(ctx, a, "create", helmchart.Charts) || !forgeable && p.may(ctx, a, verbs[a.Operation], a.Resource) {
@@ -57,36 +56,12 @@ func (p Plugin) validateSetting(ctx context.Context, a *admission.Attributes) er
 		return err
 	}
 	for _, c := range charts {
-		names := []string{c.Spec.RepoCAConfigMap.Name}
-		if a.Resource.Resource == "secrets" {
-			names = c.Spec.SecretNames()
-			if i := slices.IndexFunc(configs, func(config *helmchart.Config) bool { return config.Name == c.Name }); i >= 0 {
-				names = append(names, configs[i].Spec.SecretNames()...)
-			}
-		}
-		if name := a.ObjectName(); name != "" && slices.Contains(names, name) && helmchart.IsManaged(c) && !helmchart.TrustsTenants(c) && p.isOwn(ctx) {
+		if helmchart.IsSetting(c, configs, a.Kind.Kind, a.ObjectName()) && p.isOwn(ctx) {
 			return a.Forbidden(fmt.Errorf("it has settings of the HelmChart %s, which is installed with the rights of the cluster's administrator: "+
 				"they can change it, or hand their rights to you by annotating the HelmChart with %s=true", c.Name, helmchart.TrustAnnotation))
 		}
 	}
 	return nil
-}
-
-var recordName = regexp.MustCompile(`^sh\.helm\.release\.v1\.(.+)\.v\d+$`)
-
-// releasesOf returns the releases whose record an object is. Helm finds records by their labels, and by their names.
-func releasesOf(obj runtime.Object) (releases []string) {
-	o, ok := obj.(metav1.Object)
-	if !ok {
-		return nil
-	}
-	if labels := o.GetLabels(); labels["owner"] == "helm" {
-		releases = append(releases, labels["name"])
-	}
-	if m := recordName.FindStringSubmatch(o.GetName()); m != nil {
-		releases = append(releases, m[1])
-	}
-	return releases
 }
 
 // sameContent reports whether two objects have the same labels and data. old may be nil.

@@ -3,6 +3,7 @@ package helm
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,9 +15,11 @@ import (
 	releasecommon "helm.sh/helm/v4/pkg/release/common"
 	release "helm.sh/helm/v4/pkg/release/v1"
 	releaseutil "helm.sh/helm/v4/pkg/release/v1/util"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/cli-runtime/pkg/resource"
 
 	"skiff/internal/helmchart"
@@ -57,10 +60,32 @@ func (c *cluster) checkLookups(rendered *release.Release) error {
 	if err != nil {
 		return err
 	}
-	if o := helmchart.Unexplained(objects, blind, c.release.Namespace); o != nil {
+	isSetting, err := c.settings()
+	if err != nil {
+		return err
+	}
+	if o := helmchart.Unexplained(objects, blind, c.release.Namespace, isSetting); o != nil {
 		return refuse("that changes or adds the %s %s", o.GetKind(), o.GetName())
 	}
 	return nil
+}
+
+// settings returns a function that reports whether an object in the release's namespace has settings of a HelmChart.
+func (c *cluster) settings() (func(kind, name string) bool, error) {
+	var charts struct{ Items []*helmchart.Chart }
+	var configs struct{ Items []*helmchart.Config }
+	for r, into := range map[schema.GroupVersionResource]any{helmchart.Charts: &charts, helmchart.Configs: &configs} {
+		data, err := c.client.Discovery().RESTClient().Get().AbsPath("/apis", r.Group, r.Version, "namespaces", c.release.Namespace, r.Resource).DoRaw(context.Background())
+		if err == nil {
+			err = json.Unmarshal(data, into)
+		}
+		if err != nil && !apierrors.IsNotFound(err) {
+			return nil, fmt.Errorf("list %s: %w", r.Resource, err)
+		}
+	}
+	return func(kind, name string) bool {
+		return slices.ContainsFunc(charts.Items, func(chart *helmchart.Chart) bool { return helmchart.IsSetting(chart, configs.Items, kind, name) })
+	}, nil
 }
 
 // isOwnPath reports whether a request reads in the release's namespace, whose tenant learns nothing by that.
