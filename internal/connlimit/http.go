@@ -1,7 +1,6 @@
 package connlimit
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -20,14 +19,27 @@ const (
 	HeadGrowth = 20
 	// usualHead is the memory for a request's head that is part of streamSize.
 	usualHead = 16 << 10
+	// usualSeparators is the number of those that a head has without taking notable memory for them.
+	usualSeparators = 128
 )
 
 // HeadSize returns the approximate memory of a parsed head, in bytes. target is the path with the query, "" for a response.
 func HeadSize(target string, header http.Header) int {
-	n := 2*len(target) + FieldSize*strings.Count(target, "&")
+	n, parts := 2*len(target), separators(target)
 	for name, values := range header {
 		for _, v := range values {
-			n += FieldSize + len(name) + len(v)
+			n, parts = n+FieldSize+len(name)+len(v), parts+separators(v)
+		}
+	}
+	return n + FieldSize*max(0, parts-usualSeparators)
+}
+
+// separators counts the characters at which somebody may split a head: into headers, parameters, cookies, the names of
+// trailers, segments of a path, and so on. These are all but the characters of words.
+func separators[T string | []byte](text T) (n int) {
+	for i := range len(text) {
+		if c := text[i]; (c|0x20 < 'a' || c|0x20 > 'z') && (c < '0' || c > '9') && strings.IndexByte("-._% \r", c) < 0 {
+			n++
 		}
 	}
 	return n
@@ -131,9 +143,11 @@ type httpConn struct {
 	// preface is how many bytes have matched the preface of HTTP/2, -1 after a mismatch.
 	preface int
 	// inHead is set while HTTP/1 reads a head.
-	inHead  bool
-	http2   *http2Conn
-	charged int
+	inHead bool
+	// lines is the number of its lines that are not empty, and line the length of the current one.
+	lines, line int
+	http2       *http2Conn
+	charged     int
 }
 
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -176,8 +190,29 @@ func (c *httpConn) received(p []byte) {
 	if c.http2 != nil {
 		c.http2.received(p)
 	} else if c.inHead {
-		c.charged += 2*len(p) + FieldSize*(bytes.Count(p, []byte("\n"))+bytes.Count(p, []byte("&")))
+		p = c.withoutBody(p)
+		c.charged += 2*len(p) + FieldSize*separators(p)
 	}
+}
+
+// withoutBody returns the part of p that belongs to the head. Empty lines before a request do not end it.
+func (c *httpConn) withoutBody(p []byte) []byte {
+	for i, b := range p {
+		switch {
+		case b == '\r' && c.line == 0:
+			c.line = -1
+		case b != '\n':
+			c.line = max(c.line, 0) + 1
+		case c.line > 0:
+			c.lines, c.line = c.lines+1, 0
+		case c.lines > 0:
+			c.inHead = false
+			return p[:i]
+		default:
+			c.line = 0
+		}
+	}
+	return p
 }
 
 // Write implements net.Conn.
@@ -199,7 +234,7 @@ func (c *httpConn) Write(p []byte) (int, error) {
 func (c *httpConn) setState(state http.ConnState) {
 	c.update(func() {
 		if c.inHead = state == http.StateNew || state == http.StateIdle; c.inHead && c.http2 == nil {
-			c.charged = 0
+			c.charged, c.lines, c.line = 0, 0, 0
 		}
 	})
 }

@@ -34,6 +34,8 @@ type http2Conn struct {
 	last    uint32
 	// block is the length of the unfinished block of headers.
 	block int
+	// ending is set while the last frame of that block arrives.
+	ending bool
 	// unread is the length of the bodies that the server has not made room for again.
 	unread int
 	// opened is set after the server's first WINDOW_UPDATE, which only sets the size of the window.
@@ -54,6 +56,7 @@ func (c *http2Conn) size() int {
 
 func (c *http2Conn) received(p []byte) {
 	c.in.scan(p, func(f frame) {
+		c.endBlock()
 		_, open := c.streams[f.stream]
 		switch f.kind {
 		case frameData:
@@ -61,9 +64,7 @@ func (c *http2Conn) received(p []byte) {
 		case frameReset:
 			delete(c.streams, f.stream)
 		case frameHeaders, frameContinuation:
-			if c.block = min(c.block+f.length, c.maxHead); f.flags&flagEndHeaders != 0 {
-				c.block = 0
-			}
+			c.block, c.ending = min(c.block+f.length, c.maxHead), f.flags&flagEndHeaders != 0
 			if f.stream > c.last {
 				c.streams[f.stream], c.last = struct{}{}, f.stream
 			}
@@ -72,6 +73,16 @@ func (c *http2Conn) received(p []byte) {
 			c.waiting = min(c.waiting+1, maxWaitingFrames)
 		}
 	})
+	if c.in.skip == 0 {
+		c.endBlock()
+	}
+}
+
+// endBlock is called when a frame has arrived completely.
+func (c *http2Conn) endBlock() {
+	if c.ending {
+		c.block, c.ending = 0, false
+	}
 }
 
 func (c *http2Conn) sent(p []byte) {

@@ -42,10 +42,12 @@ func TestUnfinishedRequests(t *testing.T) {
 	}{
 		{"headers", 6443, 200, "http/1.1", shortHeaders("GET", 120<<10)},
 		{"headers and no body", 6443, 200, "http/1.1", shortHeaders("POST", 120<<10) + "Content-Length: 10\r\n\r\n"},
+		{"the names of trailers", 6443, 200, "http/1.1", "POST /version HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nTrailer: " + names(120<<10, ",") + "a\r\n\r\n"},
 		{"headers to the node", 10250, 200, "http/1.1", shortHeaders("GET", 120<<10)},
 		{"headers to the ingress", 80, 500, "", shortHeaders("GET", 31<<10)},
 		{"headers to the ingress with TLS", 443, 500, "http/1.1", shortHeaders("GET", 31<<10)},
 		{"a block of headers", 6443, 900, "h2", streams(1, 3500, 0, false)},
+		{"a block without its last frame", 6443, 900, "h2", streams(1, 3500, 0, false) + "\x00\x00\x01\x09\x04\x00\x00\x00\x01"},
 		{"unread responses", 6443, 60, "h2", streams(250, 100, 0, true)},
 		{"unread responses of the ingress", 80, 100, "", streams(100, 800, 0, true)},
 		{"unread bodies", 6443, 300, "h2", streams(4, 0, 240<<10, true)},
@@ -116,9 +118,14 @@ func (s *small) memoryOfAll(t *testing.T) (sum int) {
 
 // shortHeaders returns an unfinished head of HTTP/1 with as many distinct headers as fit into a size.
 func shortHeaders(method string, size int) string {
-	text := bytes.NewBufferString(method + " / HTTP/1.1\r\nHost: x\r\n")
+	return method + " / HTTP/1.1\r\nHost: x\r\n" + names(size, ":\n")
+}
+
+// names returns as many distinct names as fit into a size, each followed by a separator.
+func names(size int, separator string) string {
+	var text strings.Builder
 	for i := int64(36 * 36); text.Len() < size; i++ {
-		text.WriteString(strconv.FormatInt(i, 36) + ":\n")
+		text.WriteString(strconv.FormatInt(i, 36) + separator)
 	}
 	return text.String()
 }
