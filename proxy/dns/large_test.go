@@ -3,7 +3,9 @@ package dns
 import (
 	"fmt"
 	"runtime"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/miekg/dns"
 	corev1 "k8s.io/api/core/v1"
@@ -44,6 +46,22 @@ func TestLargeService(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		if used := after.TotalAlloc - before.TotalAlloc; resp.Rcode != dns.RcodeSuccess || len(resp.Answer) < c.least || resp.Truncated != c.truncated || used > 8<<20 {
 			t.Errorf("%s %s: code %d, %d records, truncated %t, %d KiB", c.name, dns.TypeToString[c.qtype], resp.Rcode, len(resp.Answer), resp.Truncated, used>>10)
+		}
+	}
+}
+
+// TestPointers sends queries that are mostly pointers to a long name. The longer one would be decoded to 35 MiB.
+func TestPointers(t *testing.T) {
+	server := serve(t, example)
+	for pointers, answered := range map[int]bool{400: true, 32_000: false} {
+		query := new(dns.Msg).SetQuestion(strings.Repeat(strings.Repeat(`\000`, 60)+".", 4), dns.TypeA)
+		query.Extra = []dns.RR{&dns.RFC3597{Hdr: dns.RR_Header{Name: ".", Rrtype: dns.TypeHIP}, Rdata: "00000000" + strings.Repeat("c00c", pointers)}}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, _, err := (&dns.Client{Net: "tcp", Timeout: time.Minute}).Exchange(query, server)
+		runtime.ReadMemStats(&after)
+		if used := after.TotalAlloc - before.TotalAlloc; (err == nil) != answered || used > uint64(200<<10+20*pointers) {
+			t.Errorf("%d pointers: %d KiB, %v", pointers, used>>10, err)
 		}
 	}
 }

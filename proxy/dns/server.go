@@ -122,7 +122,9 @@ func (s *Server) listen(ctx context.Context) (servers []*dns.Server, err error) 
 		if err != nil {
 			return servers, fmt.Errorf("listen for DNS on %s/tcp: %w", at, err)
 		}
-		servers = append(servers, &dns.Server{Listener: connlimit.Listen(stream, maxConns), Handler: s.handler})
+		servers = append(servers, &dns.Server{
+			Listener: connlimit.Listen(stream, maxConns), Handler: s.handler, DecorateReader: func(r dns.Reader) dns.Reader { return shortQueries{r} },
+		})
 	}
 	return servers, nil
 }
