@@ -356,7 +356,7 @@ func (cp *controlPlane) admissionChain(rights authorizer.UnconditionalAuthorizer
 		Informers: cp.informers, Client: cp.admin, Dynamic: cp.custom, Authorizer: rights, Tolerations: cp.cfg.NodeLoss.tolerations(),
 		ExternalIPs: cp.cfg.ExternalIPCIDRs, Options: cp.cfg.Admission.options, Starter: cp.bootstrapUser, WebhookMetrics: cp.webhooks,
 		Params: cp.policyParams, PolicyMetrics: cp.policies, ServiceLB: !cp.cfg.loadBalancer().Disabled,
-		PodCIDRs: cp.cfg.ClusterCIDRs, NetworkPolicies: !cp.cfg.Disabled("network-policy"),
+		PodCIDRs: cp.cfg.ClusterCIDRs, InPool: cp.cfg.loadBalancer().Pools.Contains, NetworkPolicies: !cp.cfg.Disabled("network-policy"),
 		HasOwnHelmDefinition: cp.hasOwnHelmDefinition, HelmDisabled: cp.cfg.Disabled("helm-controller") || cp.cfg.Disabled("controllers"),
 		Services: &nodeconn.ServiceDialer{
 			Services: cp.informers.Services().Lister(), Endpoints: cp.informers.EndpointSlices().Lister(), Nodes: cp.nodes,

@@ -11,17 +11,18 @@ import (
 // Targets are the addresses that a tenant may list as endpoints. The ingress proxy and the nodes connect to endpoints
 // from their own addresses, so those of others would get past network policies and source ranges (CVE-2021-25740).
 type Targets struct {
-	ranges     []netip.Prefix
-	nodes, own map[netip.Addr]bool
+	isReserved  func(netip.Addr) bool
+	others, own map[netip.Addr]bool
 }
 
-// NewTargets returns those of a namespace with these pods and services. ranges are those of all pods and services.
-func NewTargets(ranges []netip.Prefix, nodes []*corev1.Node, pods []*corev1.Pod, services []*corev1.Service) Targets {
-	t := Targets{ranges: ranges, nodes: map[netip.Addr]bool{}, own: map[netip.Addr]bool{}}
+// NewTargets returns those of a namespace with these pods. services are those of all namespaces. isReserved reports
+// whether an address is in the ranges for pods, services or load balancers.
+func NewTargets(namespace string, isReserved func(netip.Addr) bool, nodes []*corev1.Node, pods []*corev1.Pod, services []*corev1.Service) Targets {
+	t := Targets{isReserved: isReserved, others: map[netip.Addr]bool{}, own: map[netip.Addr]bool{}}
 	for _, n := range nodes {
 		for _, a := range n.Status.Addresses {
 			if a.Type != corev1.NodeHostName {
-				t.nodes[parse(a.Address)] = true
+				t.others[parse(a.Address)] = true
 			}
 		}
 	}
@@ -33,8 +34,19 @@ func NewTargets(ranges []netip.Prefix, nodes []*corev1.Node, pods []*corev1.Pod,
 		}
 	}
 	for _, svc := range services {
-		for _, ip := range svc.Spec.ClusterIPs {
-			t.own[parse(ip)] = true
+		if svc.Namespace == namespace {
+			for _, ip := range svc.Spec.ClusterIPs {
+				t.own[parse(ip)] = true
+			}
+			continue
+		}
+		for _, ip := range svc.Spec.ExternalIPs {
+			t.others[parse(ip)] = true
+		}
+		for i, entry := range svc.Status.LoadBalancer.Ingress {
+			if !Withheld(&svc.Status.LoadBalancer.Ingress[i]) {
+				t.others[parse(entry.IP)] = true
+			}
 		}
 	}
 	return t
@@ -49,7 +61,7 @@ func HoldsAddresses(pod *corev1.Pod) bool {
 // Check returns an error unless an endpoint may have an address. Nothing is forwarded to names.
 func (t Targets) Check(address string) error {
 	switch a := parse(address); {
-	case !a.IsValid(), t.own[a], a.IsGlobalUnicast() && !t.nodes[a] && !contains(t.ranges, a):
+	case !a.IsValid(), t.own[a], a.IsGlobalUnicast() && !t.others[a] && !t.isReserved(a):
 		return nil
 	}
 	return fmt.Errorf("%s is neither the address of a pod or service in this namespace nor outside of the cluster", address)

@@ -52,7 +52,7 @@ func newPlugin(t *testing.T) *Plugin {
 			}
 			return authorizer.DecisionNoOpinion, "", nil
 		}),
-		Identity:    node.Identity,
+		Identity: node.Identity, InPool: netip.MustParsePrefix("198.51.100.240/28").Contains,
 		ExternalIPs: []netip.Prefix{netip.MustParsePrefix("203.0.113.0/24")}, PodCIDRs: []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16")},
 		Nodes: corelisters.NewNodeLister(at.Indexer(t, object(t, "nodes", `status: {addresses: [{type: InternalIP, address: 192.0.2.1}]}`))),
 		Pods: corelisters.NewPodLister(at.Indexer(t,
@@ -101,6 +101,9 @@ func TestValidate(t *testing.T) {
 		{"a database", "endpointslices", "", endpoint("192.0.2.50"), ""},
 		{"a pod that has ended", "endpointslices", "", endpoint("10.42.0.6"), foreign},
 		{"another's pod", "endpointslices", "", endpoint("10.42.0.7"), foreign},
+		{"another's load balancer", "endpointslices", "", endpoint("198.51.100.1"), foreign},
+		{"another's external address", "endpointslices", "", endpoint("203.0.113.1"), foreign},
+		{"a free address of a pool", "endpointslices", "", endpoint("198.51.100.241"), foreign},
 		{"in other words", "endpointslices", "", endpoint("::ffff:10.42.0.7"), foreign},
 		{"another's service", "endpointslices", "", endpoint("10.43.0.1"), foreign},
 		{"a node", "endpointslices", "", endpoint("192.0.2.1"), foreign},

@@ -65,7 +65,7 @@ func (p *Plugin) checkTargets(namespace, resource string, addresses []string) er
 	// Caches do not fail.
 	nodes, _ := p.Nodes.List(labels.Everything())
 	pods, _ := p.Pods.Pods(namespace).List(labels.Everything())
-	services, _ := p.Services.Services(namespace).List(labels.Everything())
+	services, _ := p.Services.List(labels.Everything())
 	serviceCIDRs, _ := p.ServiceCIDRs.List(labels.Everything())
 	ranges := slices.Clone(p.PodCIDRs)
 	for _, c := range serviceCIDRs {
@@ -75,7 +75,10 @@ func (p *Plugin) checkTargets(namespace, resource string, addresses []string) er
 			}
 		}
 	}
-	targets := grant.NewTargets(ranges, nodes, pods, services)
+	isReserved := func(a netip.Addr) bool {
+		return p.InPool != nil && p.InPool(a) || slices.ContainsFunc(ranges, func(r netip.Prefix) bool { return r.Contains(a) })
+	}
+	targets := grant.NewTargets(namespace, isReserved, nodes, pods, services)
 	for _, a := range addresses {
 		if err := targets.Check(a); err != nil {
 			return fmt.Errorf("%w, so it needs permission to write %s in all namespaces", err, resource)

@@ -111,7 +111,7 @@ var table = []row{
 	}},
 	{name: "AddressRestriction", mode: alwaysOn, new: func(b *builder) admission.Plugin {
 		return &addressrestriction.Plugin{
-			Authorizer: b.Authorizer, Identity: node.Identity, ExternalIPs: b.ExternalIPs, PodCIDRs: b.PodCIDRs, Nodes: b.Informers.Nodes().Lister(),
+			Authorizer: b.Authorizer, Identity: node.Identity, ExternalIPs: b.ExternalIPs, PodCIDRs: b.PodCIDRs, InPool: b.InPool, Nodes: b.Informers.Nodes().Lister(),
 			Pods: b.Informers.Pods().Lister(), Services: b.Informers.Services().Lister(), ServiceCIDRs: b.Informers.ServiceCIDRs().Lister(),
 		}
 	}},
@@ -166,6 +166,8 @@ type Deps struct {
 	ExternalIPs []netip.Prefix
 	// PodCIDRs are the ranges of all pods.
 	PodCIDRs []netip.Prefix
+	// InPool reports whether an address is in a pool for load balancers. It may be nil.
+	InPool func(netip.Addr) bool
 	// ServiceLB is set if Skiff gives addresses to services of type LoadBalancer.
 	ServiceLB bool
 	// NetworkPolicies is set if Skiff enforces them.

@@ -131,6 +131,9 @@ func (p Pools) Overlaps(prefix netip.Prefix) bool {
 	return slices.ContainsFunc(p, rangeOf(prefix).overlaps)
 }
 
+// Contains reports whether any pool has an address.
+func (p Pools) Contains(a netip.Addr) bool { return p.of(a) != "" }
+
 // of returns the name of the pool that has an address, "" if there is none.
 func (p Pools) of(a netip.Addr) string {
 	for _, r := range p {
