@@ -53,6 +53,10 @@ func TestNamespaceRights(t *testing.T) {
 			}
 		}
 	}
+	// A namespace that ends before its roles could be created again, without the labels for Pod Security.
+	if code, body := tenant.do(http.MethodPut, "/api/v1/namespaces/a/finalize", `{"metadata":{"name":"a"},"spec":{"finalizers":[]}}`); code != http.StatusForbidden {
+		t.Errorf("finalizing the own namespace: %d %s", code, body)
+	}
 	if out := h.Kubectl("get", "namespace", "victim", "-o", "jsonpath={.status.phase} {.metadata.labels.taken}"); out != "Active " {
 		t.Errorf("the other namespace is %q", out)
 	}

@@ -64,10 +64,7 @@ func (p *Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
 		}
 		check = func() error { return checkPodStatus(oldOf[corev1.Pod](a), obj) }
 	case *corev1.Namespace:
-		if a.Operation != admission.Update {
-			return nil
-		}
-		check = func() error { return checkNamespace(oldOf[corev1.Namespace](a), obj) }
+		check = func() error { return checkNamespace(a, obj) }
 	case *corev1.Endpoints:
 		check = func() error { return p.checkEndpoints(a.Namespace, oldOf[corev1.Endpoints](a), obj) }
 	case *discoveryv1.EndpointSlice:

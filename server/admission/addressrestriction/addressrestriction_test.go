@@ -94,7 +94,12 @@ func TestValidate(t *testing.T) {
 		{"a former address", "pods/status", `status: {phase: Failed, podIPs: [{ip: 10.42.0.7}]}`, `status: {phase: Running, podIPs: [{ip: 10.42.0.7}]}`, "the phase"},
 		{"a readiness gate", "pods/status", `status: {podIPs: [{ip: 10.42.0.5}]}`, `status: {podIPs: [{ip: 10.42.0.5}], conditions: [{type: a}]}`, ""},
 		{"no Pod Security", "namespaces/finalize", `metadata: {labels: {pod-security.kubernetes.io/enforce: baseline}}`, `spec: {}`, "ClusterRoleBinding"},
-		{"more Pod Security", "namespaces", `spec: {}`, `metadata: {labels: {pod-security.kubernetes.io/enforce: restricted, a: b}}`, ""},
+		{"more Pod Security", "namespaces", `spec: {}`, `metadata: {labels: {pod-security.kubernetes.io/enforce: restricted}, annotations: {a: b}}`, ""},
+		{"less Pod Security", "namespaces", `metadata: {labels: {pod-security.kubernetes.io/enforce: baseline}}`, `spec: {}`, "ClusterRoleBinding"},
+		{"a label that others select by", "namespaces", `spec: {}`, `metadata: {labels: {team: ""}}`, "the label team"},
+		{"a label that a policy selects by", "namespaces", `metadata: {labels: {checked: ""}}`, `spec: {}`, "the label checked"},
+		{"the end of a namespace without that of its roles", "namespaces/finalize", `spec: {finalizers: [kubernetes]}`, `spec: {}`, "namespaces/finalize"},
+		{"a new namespace", "namespaces", "", `spec: {}`, "creating a namespace"},
 
 		{"its own pod", "endpointslices", "", endpoint("10.42.0.5"), ""},
 		{"its own service", "endpointslices", "", endpoint("10.43.0.5"), ""},
