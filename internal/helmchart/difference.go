@@ -4,17 +4,17 @@ import (
 	"maps"
 	"slices"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
 // Unexplained returns the first of a chart's objects that differs by more than a tenant may decide from those that the
-// chart has without the tenant's input, or nil. namespace is that of the release, and isSetting is IsSetting for all charts there.
+// chart has without the tenant's input, or nil. namespace is that of the release if all this input comes from there, and
+// otherwise "". isSetting is IsSetting for all charts there.
 // The tenant may decide:
 //
 //   - that an object is left out;
-//   - the Secrets and ConfigMaps of that namespace, unless it is kube-system, where a Secret can be a join token;
+//   - the Secrets and ConfigMaps of that namespace;
 //   - strings, and the keptFields, in other objects of that namespace, unless a tenant could not write them at will;
 //   - the caBundle of any object, which comes from the Secret with the key of a webhook.
 func Unexplained(objects, without []*unstructured.Unstructured, namespace string, isSetting func(kind, name string) bool) *unstructured.Unstructured {
@@ -23,8 +23,8 @@ func Unexplained(objects, without []*unstructured.Unstructured, namespace string
 		kind := o.GroupVersionKind().GroupKind()
 		isData := kind.Group == "" && (kind.Kind == "Secret" || kind.Kind == "ConfigMap")
 		isInput := isData && (len(ReleasesOf(o)) > 0 || isSetting(kind.Kind, o.GetName()))
-		local := o.GetNamespace() == namespace && !isInput && !isRestricted(kind)
-		if local && isData && namespace != metav1.NamespaceSystem {
+		local := namespace != "" && o.GetNamespace() == namespace && !isInput && !isRestricted(kind)
+		if local && isData {
 			continue
 		}
 		fits := func(other *unstructured.Unstructured) bool {

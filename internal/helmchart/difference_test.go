@@ -31,9 +31,10 @@ func TestUnexplained(t *testing.T) {
 		{"a variable", "shop", pod("env: [{value: a}]"), pod("env: [{value: b}]"), true},
 		{"a random name", "shop", strings.Replace(pod(""), "name: a", "name: b", 1), pod(""), true},
 		{"the CA of a webhook", "shop", object("Hook", "", "hooks: [{caBundle: a}]"), object("Hook", "", "hooks: [{caBundle: b}]"), true},
-		{"a password in kube-system", "kube-system", object("Secret", "kube-system", "data: {a: b}"), object("Secret", "kube-system", "data: {a: x}"), true},
 
-		{"a further Secret in kube-system", "kube-system", object("Secret", "kube-system", ""), "", false},
+		{"a Secret, by input from elsewhere", "", object("Secret", "shop", ""), "", false},
+		{"a command, by input from elsewhere", "", pod("command: [a]"), pod("command: [b]"), false},
+		{"an object without a namespace", "", object("Hook", "", "url: a"), object("Hook", "", "url: b"), false},
 		{"a record by its name", "shop", secret("name: sh.helm.release.v1.app.v99", ""), secret("name: a", ""), false},
 		{"a record by its labels", "shop", secret("name: a, labels: {owner: helm}", ""), secret("name: a", ""), false},
 		{"a Secret with settings is added", "shop", secret("name: values", ""), secret("name: a", ""), false},

@@ -64,7 +64,11 @@ func (c *cluster) checkLookups(rendered *release.Release) error {
 	if err != nil {
 		return err
 	}
-	if o := helmchart.Unexplained(objects, blind, c.release.Namespace, isSetting); o != nil {
+	namespace := c.release.Namespace
+	if slices.ContainsFunc(read, func(path string) bool { return !c.isOwnPath(path) }) {
+		namespace = "" // the tenant of another namespace has no say in this one
+	}
+	if o := helmchart.Unexplained(objects, blind, namespace, isSetting); o != nil {
 		return refuse("that changes or adds the %s %s", o.GetKind(), o.GetName())
 	}
 	return nil
@@ -91,7 +95,7 @@ func (c *cluster) settings() (func(kind, name string) bool, error) {
 // isOwnPath reports whether a request reads in the release's namespace, whose tenant learns nothing by that.
 func (c *cluster) isOwnPath(path string) bool {
 	_, rest, _ := strings.Cut(path, "/namespaces/")
-	return c.release.Namespace != metav1.NamespaceSystem && strings.HasPrefix(rest, c.release.Namespace+"/")
+	return c.release.Namespace != metav1.NamespaceSystem && strings.HasPrefix(rest+"/", c.release.Namespace+"/")
 }
 
 // renderBlind returns the objects of a release's chart if tenants had written nothing, and the paths that it looks up.
