@@ -55,13 +55,15 @@ func newFailureLimiter(log func(*audit.Event)) *failureLimiter {
 }
 
 // isFailure reports whether an event describes a request that has failed (4xx) without an effect. If it was authorized,
-// the deletion of a collection can fail halfway, and the error of a patch can quote a Secret.
+// the deletion of a collection can fail halfway, the error of a patch can quote a Secret, and the status of a proxy is that of
+// the pod or node, which has received the request.
 func isFailure(ev *audit.Event) bool {
 	if ev.ResponseStatus == nil || ev.ResponseStatus.Code < http.StatusBadRequest || ev.ResponseStatus.Code >= http.StatusInternalServerError {
 		return false
 	}
 	patchesSecret := ev.Verb == "patch" && ev.ObjectRef != nil && ev.ObjectRef.Resource == "secrets"
-	return ev.Annotations[decisionAnnotation] != allowed || ev.Verb != "deletecollection" && !patchesSecret
+	proxies := ev.ObjectRef != nil && ev.ObjectRef.Subresource == "proxy"
+	return ev.Annotations[decisionAnnotation] != allowed || ev.Verb != "deletecollection" && !patchesSecret && !proxies
 }
 
 // take logs the event of a failed request, holds it until the end of the period, or only counts it.

@@ -78,3 +78,21 @@ func TestFewFailures(t *testing.T) {
 		}
 	})
 }
+
+// TestFailuresWithEffect checks which requests are logged however often they fail.
+func TestFailuresWithEffect(t *testing.T) {
+	for _, tt := range []struct {
+		verb, resource, subresource string
+		hasEffect                   bool
+	}{
+		{"create", "pods", "", false}, {"deletecollection", "pods", "", true}, {"patch", "secrets", "", true},
+		{"create", "pods", "proxy", true}, {"get", "nodes", "proxy", true},
+	} {
+		ev := refusal("mallory", "192.0.2.1")
+		ev.Verb, ev.ObjectRef, ev.Annotations = tt.verb, &audit.ObjectReference{Resource: tt.resource, Subresource: tt.subresource}, nil
+		unauthorized := isFailure(ev)
+		if ev.Annotations = map[string]string{decisionAnnotation: allowed}; !unauthorized || isFailure(ev) == tt.hasEffect {
+			t.Errorf("%+v: limited if unauthorized: %t, if authorized: %t", tt, unauthorized, isFailure(ev))
+		}
+	}
+}
