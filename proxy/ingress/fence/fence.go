@@ -1,7 +1,7 @@
 // Package fence keeps the ingress proxy's process from connecting to loopback and link-local addresses. Programs that
 // listen there, such as a database of the box or the metadata service of a cloud, trust whoever reaches them. The API
-// accepts no endpoints with such addresses, so only a proxy that was taken over would try. Nor can it connect from the
-// ports 80 and 443, which servers for NFS take as proof of root.
+// accepts no endpoints with such addresses, so only a proxy that was taken over would try. Nor can it connect from loopback,
+// or from the ports 80 and 443, which servers for NFS take as proof of root.
 package fence
 
 import (
@@ -16,7 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var forbidden = []string{"127.0.0.0/8", "169.254.0.0/16", "::1/128", "fe80::/10"}
+var (
+	loopback  = []string{"127.0.0.0/8", "::1/128"}
+	forbidden = slices.Concat(loopback, []string{"169.254.0.0/16", "fe80::/10"})
+)
+
+// The addresses of a packet, in the order of its header.
+const source, destination = 0, 1
 
 // Apply creates or replaces a table that refuses such connections to the processes of a group.
 func Apply(name string, gid uint32) error {
@@ -26,7 +32,10 @@ func Apply(name string, gid uint32) error {
 	// After NAT, to see where a packet really goes.
 	chain := conn.AddChain(&nftables.Chain{Table: table, Name: "output", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityFilter})
 	for _, text := range forbidden {
-		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: refuse(gid, goesTo(netip.MustParsePrefix(text))...)})
+		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: refuse(gid, within(destination, text)...)})
+	}
+	for _, text := range loopback {
+		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: refuse(gid, within(source, text)...)})
 	}
 	privileged := &expr.Cmp{Op: expr.CmpOpLt, Register: 1, Data: binaryutil.BigEndian.PutUint16(1024)}
 	conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: refuse(gid, &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Len: 2}, privileged)})
@@ -46,14 +55,16 @@ func refuse(gid uint32, conditions ...expr.Any) []expr.Any {
 	}, conditions, []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})
 }
 
-func goesTo(to netip.Prefix) []expr.Any {
-	family, offset, size := byte(unix.NFPROTO_IPV4), uint32(16), uint32(net.IPv4len)
+// within matches packets whose source or destination is in a range.
+func within(address uint32, cidr string) []expr.Any {
+	to := netip.MustParsePrefix(cidr)
+	family, offset, size := byte(unix.NFPROTO_IPV4), uint32(12), uint32(net.IPv4len)
 	if to.Addr().Is6() {
-		family, offset, size = unix.NFPROTO_IPV6, 24, net.IPv6len
+		family, offset, size = unix.NFPROTO_IPV6, 8, net.IPv6len
 	}
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, is(family),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: size},
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset + address*size, Len: size},
 		masked(net.CIDRMask(to.Bits(), to.Addr().BitLen())...), is(to.Addr().AsSlice()...),
 	}
 }

@@ -52,6 +52,9 @@ func TestFence(t *testing.T) {
 	if from = (&net.TCPAddr{Port: 443}); !refuses(gid, "10.0.0.1") {
 		t.Error("it connects from a privileged port")
 	}
+	if from = (&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}); !refuses(gid, "10.0.0.1") || refuses(gid+1, "10.0.0.1") {
+		t.Error("it connects from loopback, or others cannot")
+	}
 	from = nil
 	must(errors.Join(Remove("test"), Remove("test")))
 	if refuses(gid, "127.0.0.1") {
