@@ -29,9 +29,9 @@ const (
 type http2Conn struct {
 	in, out frameScanner
 	maxHead int
-	// streams have a request whose response has not been sent completely. last is the highest ID so far.
+	// streams have a request whose response has not been sent completely. Which IDs are valid is the server's business: it
+	// resets the others, or closes the connection.
 	streams map[uint32]struct{}
-	last    uint32
 	// block is the length of the unfinished block of headers.
 	block int
 	// ending is set while the last frame of that block arrives.
@@ -65,9 +65,7 @@ func (c *http2Conn) received(p []byte) {
 			delete(c.streams, f.stream)
 		case frameHeaders, frameContinuation:
 			c.block, c.ending = min(c.block+f.length, c.maxHead), f.flags&flagEndHeaders != 0
-			if f.stream > c.last {
-				c.streams[f.stream], c.last = struct{}{}, f.stream
-			}
+			c.streams[f.stream] = struct{}{}
 		}
 		if c.writing && !(open && f.kind == frameData) {
 			c.waiting = min(c.waiting+1, maxWaitingFrames)
