@@ -40,7 +40,7 @@ func ServerSession(conn net.Conn, log *slog.Logger, ended func()) (*yamux.Sessio
 	// A node responds to a closed stream by closing it, too. Otherwise the stream is reset.
 	cfg.StreamCloseTimeout = PingTimeout
 	limitUnsent(conn)
-	session, err := yamux.Client(&idleConn{Conn: conn, silence: IdleTimeout, ended: ended}, cfg)
+	session, err := yamux.Client(&idleConn{Conn: limitPings(conn), silence: IdleTimeout, ended: ended}, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("start a tunnel: %w", err)
 	}
