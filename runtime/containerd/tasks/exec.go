@@ -13,14 +13,19 @@ import (
 	"github.com/containerd/containerd/v2/pkg/identifiers"
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"skiff/internal/memory"
 )
 
 const (
 	processFile = "process.json"
-	// An exec keeps a dozen files of this process open, also after its client has gone. While a node has
-	// maxExecs of them, each container can only have fewExecs, which is enough for its probes.
-	maxExecs, fewExecs = 500, 4
+	// An exec takes execMemory and a dozen files outside of its container, also after its client has gone. While a
+	// node has maxExecs of them, each container can only have fewExecs, which is enough for its probes.
+	execMemory, fewExecs = 1 << 20, 4
 )
+
+// maxExecs is as many as fit into an eighth of the memory.
+func maxExecs() int { return int(min(500, memory.Total()/8/execMemory)) }
 
 // execProcess is a further process in a container. It is not loaded again after a restart.
 type execProcess struct {
@@ -50,8 +55,8 @@ func (c *container) Exec(_ context.Context, id string, opts runtime.ExecOpts) (r
 		return nil, fmt.Errorf("cannot exec in a container that is not running: %w", errdefs.ErrFailedPrecondition)
 	case c.execs[id] != nil:
 		return nil, fmt.Errorf("process %s: %w", id, errdefs.ErrAlreadyExists)
-	case len(c.execs) >= fewExecs && c.runtime.execs.Load() >= maxExecs:
-		return nil, fmt.Errorf("the container runs %d commands already, and the node more than %d; end some: %w", len(c.execs), maxExecs, errdefs.ErrResourceExhausted)
+	case len(c.execs) >= fewExecs && int(c.runtime.execs.Load()) >= maxExecs():
+		return nil, fmt.Errorf("the container runs %d commands already, and the node more than %d; end some: %w", len(c.execs), maxExecs(), errdefs.ErrResourceExhausted)
 	case c.execs == nil:
 		c.execs = map[string]*execProcess{}
 	}

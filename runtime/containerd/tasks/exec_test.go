@@ -21,7 +21,7 @@ func TestExecLimit(t *testing.T) {
 	fill := func(id string) (c *container, n int) {
 		c = r.newContainer(r.bundle(id), record{})
 		close(c.started)
-		for ; n <= maxExecs; n++ {
+		for ; n <= maxExecs(); n++ {
 			_, err := c.Exec(t.Context(), strconv.Itoa(n), runtime.ExecOpts{Spec: &types.Any{Value: []byte("{}")}})
 			if errdefs.IsResourceExhausted(err) {
 				break
@@ -33,14 +33,14 @@ func TestExecLimit(t *testing.T) {
 	}
 	greedy, many := fill("greedy")
 	modest, few := fill("modest")
-	if many != maxExecs || few != fewExecs {
+	if many != maxExecs() || few != fewExecs {
 		t.Errorf("the first container has %d execs, the second %d", many, few)
 	}
 	greedy.closeExecs()
 	if _, err := modest.execs["0"].Delete(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, n := fill("late"); n != maxExecs-fewExecs+1 {
+	if _, n := fill("late"); n != maxExecs()-fewExecs+1 {
 		t.Errorf("after the others have ended, a container has %d execs", n)
 	}
 }
