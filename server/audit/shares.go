@@ -3,6 +3,7 @@ package audit
 import (
 	"cmp"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,8 @@ const (
 	day = 24 * time.Hour
 	// maxKinds is how many kinds of requests of a client beyond its share are still in the log each day.
 	maxKinds = 100
+	// maxSuccessfulKinds is more than a namespace has kinds of requests, whoever sends them.
+	maxSuccessfulKinds = 1000
 	// maxShares is the number of clients with a share of their own. All others have one together.
 	maxShares = 4096
 
@@ -90,7 +93,12 @@ func (s *shares) place(ev *audit.Event, size int) place {
 	if r := ev.ObjectRef; r != nil {
 		k.resource, k.subresource, k.namespace = cut(r.Resource), cut(r.Subresource), cut(r.Namespace)
 	}
-	if c.kinds[k] || len(c.kinds) >= maxKinds {
+	// A client can make up users, verbs and resources, but only so many kinds of requests succeed.
+	hasRoom := len(c.kinds) < maxKinds
+	if !hasRoom && !c.kinds[k] && ev.ResponseStatus != nil && ev.ResponseStatus.Code < http.StatusBadRequest {
+		k.user, hasRoom = "", len(c.kinds) < maxSuccessfulKinds
+	}
+	if c.kinds[k] || !hasRoom {
 		return inOverflow
 	}
 	c.kinds[k] = true

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/apis/audit"
 )
 
@@ -47,6 +48,11 @@ func TestShares(t *testing.T) {
 			if s.place(by("mallory", fmt.Sprint("verb", i)), 2*mib) == inBoth {
 				logged++
 			}
+		}
+		exec := by("mallory", "create")
+		exec.ResponseStatus, exec.ObjectRef = &metav1.Status{Code: 101}, &audit.ObjectReference{Resource: "pods", Subresource: "exec"}
+		if s.place(exec, 2*mib) != inBoth || s.place(exec, 2*mib) != inOverflow {
+			t.Error("after all these kinds, a successful one is not in the log exactly once")
 		}
 		for i := range 2 * maxShares {
 			s.place(by(fmt.Sprint("user", i), "get"), 1000)
