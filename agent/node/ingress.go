@@ -84,4 +84,6 @@ func (l ingressLimits) Apply(pid int, gid uint32, memory int64) error {
 	return errors.Join(l.Add(pid, memory), fence.Apply(l.table, gid))
 }
 
+func (l ingressLimits) Restore(gid uint32) bool { return fence.Restore(l.table, gid) }
+
 func (l ingressLimits) Remove() error { return errors.Join(l.Helper.Remove(), fence.Remove(l.table)) }

@@ -55,6 +55,8 @@ type Limits interface {
 	// Apply limits the memory of a process, in bytes and together with the earlier ones, and the connections of its group.
 	// After an error, those that are possible apply.
 	Apply(pid int, gid uint32, memory int64) error
+	// Restore applies the limits of connections again if another program has removed them, and reports whether it did.
+	Restore(gid uint32) bool
 	// OOMKills counts the processes that were killed for lack of memory.
 	OOMKills() uint64
 	// Remove undoes Apply, if that was called.

@@ -119,6 +119,9 @@ func (s *supervisor) run(ctx context.Context) {
 		case answer := <-s.scrapes:
 			reconcile = s.check(ctx, s.scrape(answer))
 		case <-tick.C:
+			if s.current != nil && s.cfg.Limits.Restore(s.current.GID) {
+				s.cfg.Logger.Warn("another program has removed the nftables table that confines the ingress proxy; it is restored")
+			}
 			reconcile = s.current != nil && s.check(ctx, s.current.call(command{Ping: true}))
 		case <-broken:
 			reconcile = s.check(ctx, s.current.err)

@@ -60,6 +60,7 @@ type node struct {
 }
 
 func (n *node) Apply(pid int, _ uint32, _ int64) error { n.pid.Store(int64(pid)); return nil }
+func (n *node) Restore(uint32) bool                    { return false }
 func (n *node) OOMKills() uint64                       { return uint64(n.oomKills.Load()) }
 func (n *node) Remove() error                          { return nil }
 

@@ -45,6 +45,13 @@ func Apply(name string, gid uint32) error {
 	return nil
 }
 
+// Restore calls Apply if the table is missing or empty, as after the reload of a firewall. It reports whether that has worked.
+func Restore(name string, gid uint32) bool {
+	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: name}
+	rules, _ := new(nftables.Conn).GetRules(table, &nftables.Chain{Table: table, Name: "output"}) // none after an error
+	return len(rules) == 0 && Apply(name, gid) == nil
+}
+
 // refuse returns a rule that rejects the first packet of a connection if it meets conditions. Answers to clients pass.
 func refuse(gid uint32, conditions ...expr.Any) []expr.Any {
 	const flagsOffset, syn, ack = 13, 0x02, 0x10

@@ -60,4 +60,7 @@ func TestFence(t *testing.T) {
 	if refuses(gid, "127.0.0.1") {
 		t.Error("it still refuses after Remove")
 	}
+	if !Restore("test", gid) || Restore("test", gid) || !refuses(gid, "127.0.0.1") {
+		t.Error("Restore does not bring the table back, or not only once")
+	}
 }
