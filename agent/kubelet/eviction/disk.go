@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -52,8 +53,23 @@ func (m *Manager) reclaimDisk(ctx context.Context, t threshold, candidates []can
 	if first < 0 || ctx.Err() != nil {
 		return false
 	}
-	m.evictCandidate(ctx, t, candidates[first], o)
+	c := candidates[first]
+	if m.evictCandidate(ctx, t, c, o); c.usage >= s.notable && !m.stuck[c.pod.UID] {
+		m.freeing[t.signal] = freeing{available: o[t.signal].available + c.usage/2, until: time.Now().Add(stopTimeout)}
+	}
 	return true
+}
+
+// freeing is what an eviction is expected to bring. The layers of a pod are only removed when the API has recorded its end,
+// and then in the background.
+type freeing struct {
+	available int64
+	until     time.Time
+}
+
+// isPending reports whether it is too early to evict another pod.
+func (f freeing) isPending(seen observation) bool {
+	return seen.available < f.available && time.Now().Before(f.until)
 }
 
 // assess measures the volumes, and sets the growth of the candidates.

@@ -77,6 +77,9 @@ func TestWhoFillsTheDisk(t *testing.T) {
 			w.claim("photos", "photos", gib, bytes(4*gib))
 			w.add("hog", 10, "", fakePod{layer: bytes(3 * gib)})
 		}, "evict hog"},
+		{"a layer that is removed late", func(w *world) {
+			w.add("hog", 0, "", fakePod{layer: bytes(7 * gib), lingers: 10200 * time.Millisecond})
+		}, "evict hog"},
 		{"a pod that takes what a volume has left", func(w *world) {
 			w.claim("mallory", "job", mib, bytes(7*gib))
 			w.add("late", 10, "", fakePod{layer: bytes(2 * mib)})

@@ -46,6 +46,8 @@ type fakePod struct {
 	unknown         bool
 	// slow pods have more files than can be counted in time.
 	slow bool
+	// lingers is how long its layer stays after its end.
+	lingers time.Duration
 	// passed is what it writes through the descriptors of other pods, and deleted what it has deleted in its local volume.
 	passed, deleted diskusage.Usage
 }
@@ -114,6 +116,10 @@ func (w *world) Evict(p *corev1.Pod, e pod.Eviction) <-chan struct{} {
 	w.logf("evict %s (%ds) %s", p.Name, e.GracePeriod, e.Message)
 	done := make(chan struct{})
 	time.AfterFunc(time.Duration(e.GracePeriod)*time.Second, func() {
+		if f := w.find(p); f.lingers > 0 {
+			w.disk -= f.layer.Bytes
+			time.AfterFunc(f.lingers, func() { w.disk += f.layer.Bytes })
+		}
 		w.pods = slices.DeleteFunc(w.pods, func(f *fakePod) bool { return f.Pod == p })
 		close(done)
 	})

@@ -90,6 +90,8 @@ type Manager struct {
 	stuck map[types.UID]bool
 	// pauses has the ends of the pauses in which nothing is reclaimed, by signal.
 	pauses map[Signal]time.Time
+	// freeing has what the last eviction for a disk has yet to bring.
+	freeing map[Signal]freeing
 
 	// firstUsage is the disk usage of pods when it was first measured under the present pressure.
 	firstUsage map[usageKey]int64
@@ -109,7 +111,7 @@ type usageKey struct {
 // New returns a Manager.
 func New(cfg Config, deps Deps) *Manager {
 	m := &Manager{cfg: cfg, deps: deps, pressure: newPressure(cfg), reminders: rate.Sometimes{Interval: reminder}, stuck: map[types.UID]bool{}, pauses: map[Signal]time.Time{}}
-	m.firstUsage, m.deletedFiles = map[usageKey]int64{}, map[string]diskusage.Usage{}
+	m.firstUsage, m.deletedFiles, m.freeing = map[usageKey]int64{}, map[string]diskusage.Usage{}, map[Signal]freeing{}
 	m.conditions.Store(new([]corev1.NodeConditionType))
 	return m
 }
@@ -159,6 +161,7 @@ func (m *Manager) sync(ctx context.Context) time.Duration {
 		m.reminders = rate.Sometimes{Interval: reminder}
 		clear(m.stuck)
 		clear(m.pauses)
+		clear(m.freeing)
 		clear(m.firstUsage)
 	}
 	for _, t := range act {
@@ -188,6 +191,10 @@ func (m *Manager) reclaim(ctx context.Context, t threshold) bool {
 			return true
 		}
 	}
+	if m.freeing[t.signal].isPending(o[t.signal]) {
+		return true
+	}
+	delete(m.freeing, t.signal)
 	candidates := m.rank(ctx, t.signal)
 	if kinds[t.signal].condition == corev1.NodeDiskPressure {
 		return m.reclaimDisk(ctx, t, candidates, o)
