@@ -41,6 +41,10 @@ type credential struct {
 	source *pullSecret
 }
 
+// maxSecretBytes is how much of a pod's pull secrets is read, and maxCredentials how many of their entries are tried for an
+// image. A pod can name a large Secret any number of times.
+const maxSecretBytes, maxCredentials = 2 * corev1.MaxSecretSize, 100
+
 // lookup returns the credentials in secrets that match the image, in upstream's order. Entries are
 // sorted by name in descending order, so that a path comes before its host. Entries with the same
 // name are in the order of the pod's secrets. Invalid secrets are ignored.
@@ -54,14 +58,18 @@ func lookup(image string, secrets []*corev1.Secret) []credential {
 		credential
 	}
 	var matches []match
+	left := maxSecretBytes
 	for _, s := range secrets {
+		if left -= len(s.Data[corev1.DockerConfigJsonKey]) + len(s.Data[corev1.DockerConfigKey]); left < 0 {
+			break
+		}
 		entries := auths(s)
 		for _, name := range slices.Sorted(maps.Keys(entries)) {
 			server, ok := parseRegistryPattern(name)
 			if !ok || !server.matches(named) {
 				continue
 			}
-			if auth := entries[name].cri(); auth != nil {
+			if auth := entries[name].cri(); auth != nil && len(matches) < maxCredentials {
 				source := pullSecret{UID: string(s.UID), Namespace: s.Namespace, Name: s.Name, Hash: hashOf(auth)}
 				matches = append(matches, match{server, credential{auth, &source}})
 			}

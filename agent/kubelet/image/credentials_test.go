@@ -2,6 +2,8 @@ package image
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -105,5 +107,18 @@ func TestOrder(t *testing.T) {
 		if got := strings.Join(users, " "); got != want {
 			t.Errorf("credentials for %s: %q, want %q", image, got, want)
 		}
+	}
+}
+
+// TestManyCredentials names a Secret with 15,000 entries for one registry 200 times.
+func TestManyCredentials(t *testing.T) {
+	var entries []string
+	for i := range 15_000 {
+		entries = append(entries, fmt.Sprintf(`"h.x#%d":{"username":"a"}`, i))
+	}
+	secrets := slices.Repeat([]*corev1.Secret{dockerSecret("many", "{"+strings.Join(entries, ",")+"}")}, 200)
+	var found int
+	if allocations := testing.AllocsPerRun(1, func() { found = len(lookup("h.x/a", secrets)) }); found != maxCredentials || allocations > 2e6 {
+		t.Errorf("%d credentials, %.0f allocations", found, allocations)
 	}
 }
