@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -37,6 +38,10 @@ func (s *Server) statusOf(err error, where ...any) *metav1.Status {
 	return &metav1.Status{Status: metav1.StatusFailure, Code: http.StatusInternalServerError, Reason: metav1.StatusReasonUnknown, Message: err.Error()}
 }
 
+// maxOwnMessage limits the length of errors for this process, in bytes. Controllers copy them into statuses, which are
+// written even in a full namespace, and a tenant's policy can make them as long as it likes.
+const maxOwnMessage = 2 << 10
+
 // fail responds with an error. If the response has already started, it aborts the connection.
 func (c *call) fail(err error) {
 	if c.rec.code != 0 {
@@ -46,6 +51,9 @@ func (c *call) fail(err error) {
 		panic(http.ErrAbortHandler)
 	}
 	status := c.s.statusOf(err, "verb", c.info.Verb, "resource", c.info.Resource, "path", c.r.URL.Path)
+	if !c.remote && len(status.Message) > maxOwnMessage {
+		status.Message = strings.ToValidUTF8(status.Message[:maxOwnMessage], "") + "..."
+	}
 	c.failure = status
 	if d := status.Details; d != nil && d.RetryAfterSeconds > 0 {
 		c.w.Header().Set("Retry-After", strconv.Itoa(int(d.RetryAfterSeconds)))

@@ -198,3 +198,12 @@ func (h *holder) Admit(context.Context, *admission.Attributes) error {
 	}
 	return nil
 }
+
+// TestErrorsForControllers checks that what a controller may copy into a status is short.
+func TestErrorsForControllers(t *testing.T) {
+	f := newFixture(t, func(c *api.Config) { c.Resources = builtin.Resources(builtin.Deps{}) })
+	_, err := kubernetes.NewForConfigOrDie(f.local).CoreV1().ConfigMaps("default").Create(t.Context(), configMap("a", strings.Repeat("ü", 10_000), ""), metav1.CreateOptions{})
+	if !apierrors.IsInvalid(err) || len(err.Error()) > 3<<10 {
+		t.Errorf("%d bytes: %.200v", len(fmt.Sprint(err)), err)
+	}
+}
