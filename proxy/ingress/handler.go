@@ -63,7 +63,7 @@ func (x *exchange) handle() {
 		return
 	}
 	x.route = x.match.route
-	if x.rejectClient(x.route.Access) {
+	if x.rejectParameters() || x.rejectClient(x.route.Access) {
 		return
 	}
 	if !x.s.requests.take(x.client, x.route.Source.Namespace) {

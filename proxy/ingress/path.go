@@ -41,6 +41,25 @@ func isAmbiguous(path string) bool {
 	return strings.Contains(path, "/..;") || strings.Contains(path, "/.;") || strings.Contains(path, `/..\`) || strings.Contains(path, `\..\`) || strings.Contains(path, `\../`)
 }
 
+// rejectParameters refuses a path such as /a;x/b if /a/b has another route. Servlet containers take them for the same.
+func (x *exchange) rejectParameters() bool {
+	asked := x.path
+	if !strings.Contains(asked[:strings.LastIndexByte(asked, '/')], ";") {
+		return false
+	}
+	segments := strings.Split(asked, "/")
+	for i := range len(segments) - 1 {
+		segments[i], _, _ = strings.Cut(segments[i], ";")
+	}
+	x.path = normalize(&url.URL{Path: strings.Join(segments, "/")})
+	other := x.t.find(x)
+	if x.path = asked; other == nil || other.route == x.route {
+		return false
+	}
+	x.fail(http.StatusBadRequest, "The path is invalid.")
+	return true
+}
+
 // escapeRest escapes the characters that a client should have escaped. With one of them, package url would encode the
 // path anew, and turn %2F into a slash.
 func escapeRest(raw string) string {

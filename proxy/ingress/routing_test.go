@@ -78,6 +78,7 @@ routes:
 		"GET h/x/../admin/y": {"Route: 1", " /admin/y "}, "GET h/x/%2e%2e/admin/": {"Route: 1", " /admin/ "}, "GET h/x/..%2Fadmin/y": {"Route: 1", " /admin/y "},
 		"GET h//admin/y": {"Route: 1"}, "GET h/%61dmin/y": {"Route: 1"}, "GET h/admin/..%2Fx": {"Route: 0", " /x "}, "GET h/admin/.": {"Route: 1", " /admin/ "},
 		"GET h/admin;x": {"Route: 1"}, "GET h/x/..;/admin": {"400"}, `GET h/x\..\admin`: {"400"}, "GET h/a%2Fb|c": {" /a%2Fb%7Cc "},
+		"GET h/;x/admin": {"400"}, "GET h/;jsessionid=1": {"Route: 0"}, "GET h/a;x=1/b": {"Route: 0", " /a;x=1/b "},
 		"GET h/a%00": {"400"}, "GET h/" + strings.Repeat("a", maxURILength): {"414"},
 	} {
 		f.expect(f.ask(target), want...)
