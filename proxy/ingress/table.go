@@ -40,8 +40,7 @@ func compilePart(secret *corev1.Secret) (*part, error) {
 	}
 	if chain, ok := secret.Data[corev1.TLSCertKey]; ok {
 		p.certificate = sync.OnceValues(func() (*tls.Certificate, error) {
-			cert, err := tls.X509KeyPair(chain, secret.Data[corev1.TLSPrivateKeyKey])
-			return &cert, err
+			return ingressconfig.KeyPair(chain, secret.Data[corev1.TLSPrivateKeyKey])
 		})
 	}
 	return p, nil
@@ -76,6 +75,7 @@ func newTable(parts map[string]*part, old *table) *table {
 		ports: map[uint16]ingressconfig.Port{}, hasStreams: map[uint16]bool{}, hosts: map[ingressconfig.Binding]*host{},
 		owners: map[string]grant.Owner{}, stats: map[ingressconfig.Source]*stats{},
 	}
+	added := map[hostCertificate]bool{}
 	for _, name := range slices.Sorted(maps.Keys(parts)) {
 		p := parts[name]
 		for _, port := range p.config.Ports {
@@ -89,7 +89,7 @@ func newTable(parts map[string]*part, old *table) *table {
 			maps.Insert(t.owners, p.config.Owners())
 		}
 		for _, h := range p.config.Hosts {
-			t.addHost(h, parts)
+			t.addHost(h, parts, added)
 		}
 		for _, r := range p.routes {
 			t.addRoute(r)
@@ -114,11 +114,17 @@ func (t *table) host(b ingressconfig.Binding) *host {
 	return t.hosts[b]
 }
 
-func (t *table) addHost(from ingressconfig.Host, parts map[string]*part) {
+type hostCertificate struct {
+	host *host
+	name string
+}
+
+// addHost skips the certificates that have been added to the host, because a handshake may search all names of each.
+func (t *table) addHost(from ingressconfig.Host, parts map[string]*part, added map[hostCertificate]bool) {
 	h := t.host(from.Binding)
 	for _, name := range from.Certificates {
-		if p := parts[name]; p != nil && p.certificate != nil { // otherwise it is about to arrive
-			h.certificates = append(h.certificates, p.certificate)
+		if p := parts[name]; p != nil && p.certificate != nil && !added[hostCertificate{h, name}] { // a missing one is about to arrive
+			h.certificates, added[hostCertificate{h, name}] = append(h.certificates, p.certificate), true
 		}
 	}
 	h.isolated = h.isolated || from.Isolated

@@ -2,6 +2,10 @@ package security
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"net/http"
 	"strings"
@@ -13,12 +17,14 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
+	"skiff/internal/ingressconfig"
 	"skiff/test/e2e/host"
 )
 
@@ -41,6 +47,7 @@ func TestProductsOfLists(t *testing.T) {
 	s.during("volumes and keys", m.volumes)
 	s.during("templates and replicas", m.templates)
 	s.during("many objects", m.manyObjects)
+	s.during("Ingresses and names of a certificate", m.certifiedNames)
 }
 
 type multiplier struct {
@@ -168,6 +175,34 @@ func (m *multiplier) endpointsTable(t *testing.T) {
 		t.Errorf("the table is %s", table)
 	}
 	m.Kubectl("-n", "mallory", "delete", "endpoints", "table")
+}
+
+// certifiedNames has Ingresses without hosts, each of which claims all names of its certificate.
+func (m *multiplier) certifiedNames(t *testing.T) {
+	public, private, err := ed25519.GenerateKey(nil)
+	succeeds(t)(nil, err)
+	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), DNSNames: strings.Split(strings.Repeat("a,", 3000)+numbered("%d", 2000), ",")}
+	secret := &corev1.Secret{Data: map[string][]byte{
+		corev1.TLSCertKey:       pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: orPanic(x509.CreateCertificate(rand.Reader, template, template, public, private))}),
+		corev1.TLSPrivateKeyKey: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: orPanic(x509.MarshalPKCS8PrivateKey(private))}),
+	}}
+	ingresses := m.client.NetworkingV1().Ingresses("mallory")
+	for i := range 400 {
+		succeeds(t)(ingresses.Create(t.Context(), &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("i", i)}, Spec: networkingv1.IngressSpec{
+			TLS:            []networkingv1.IngressTLS{{SecretName: "first"}, {SecretName: "second"}},
+			DefaultBackend: &networkingv1.IngressBackend{Service: &networkingv1.IngressServiceBackend{Name: "web", Port: networkingv1.ServiceBackendPort{Number: 80}}},
+		}}, metav1.CreateOptions{}))
+	}
+	admin := kubernetes.NewForConfigOrDie(m.RESTConfig())
+	// The first may arrive in the middle of a translation. The one that publishes the second has had it from the start.
+	for _, secret.Name = range []string{"first", "second"} {
+		succeeds(t)(m.client.CoreV1().Secrets("mallory").Create(t.Context(), secret, metav1.CreateOptions{}))
+		eventually(t, "the certificate is published", func() error {
+			_, err := admin.CoreV1().Secrets(ingressconfig.Namespace).Get(t.Context(), ingressconfig.SecretName("tls", "mallory/"+secret.Name), metav1.GetOptions{})
+			return err
+		})
+	}
+	succeeds(t)(nil, ingresses.DeleteCollection(t.Context(), metav1.DeleteOptions{}, metav1.ListOptions{}))
 }
 
 // numbered returns n items for a list, each with its number.

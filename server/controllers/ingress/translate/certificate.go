@@ -1,7 +1,6 @@
 package translate
 
 import (
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -21,7 +20,7 @@ const (
 	maxKeyBytes = 2500
 )
 
-// ParseCertificate returns the leaf certificate of a TLS Secret, if it matches the key.
+// ParseCertificate returns the leaf certificate of a TLS Secret, if it matches the key. See ingressconfig.KeyPair for its fields.
 func ParseCertificate(s *corev1.Secret) (*x509.Certificate, error) {
 	chain, key := s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey]
 	if len(chain) == 0 || len(key) == 0 {
@@ -35,7 +34,7 @@ func ParseCertificate(s *corev1.Secret) (*x509.Certificate, error) {
 			return nil, errors.New("its key has more than 4096 bits")
 		}
 	}
-	pair, err := tls.X509KeyPair(chain, key)
+	pair, err := ingressconfig.KeyPair(chain, key)
 	if err != nil {
 		return nil, errors.New(strings.TrimPrefix(err.Error(), "tls: "))
 	}
@@ -51,6 +50,27 @@ type userCertificate struct {
 	leaf   *x509.Certificate
 }
 
+// leafOf parses a Secret, unless the certificates of its namespace have too many names already.
+func (t *translator) leafOf(secret *corev1.Secret) (*x509.Certificate, error) {
+	if leaf := t.leaves[secret]; leaf != nil {
+		return leaf, nil
+	}
+	u := t.usageOf(secret.Namespace)
+	if u.nameBytes > maxNameBytes {
+		return nil, errors.New("the certificates of its namespace have too many names")
+	}
+	leaf, err := t.Objects.Certificate(secret)
+	if err != nil {
+		return nil, err
+	}
+	u.nameBytes += nameOverhead * (len(leaf.DNSNames) + len(leaf.IPAddresses))
+	for _, name := range leaf.DNSNames {
+		u.nameBytes += len(name)
+	}
+	t.leaves[secret] = leaf
+	return leaf, nil
+}
+
 // certificate returns the certificate in a Secret. It accepts one that has expired, with a warning: no other one would
 // work better for clients, and the server's clock may be wrong.
 func (t *translator) certificate(o object, namespace, name string) (userCertificate, error) {
@@ -58,7 +78,7 @@ func (t *translator) certificate(o object, namespace, name string) (userCertific
 	if secret == nil {
 		return userCertificate{}, fmt.Errorf("the Secret %s/%s %w", namespace, name, errNoSecret)
 	}
-	leaf, err := t.Objects.Certificate(secret)
+	leaf, err := t.leafOf(secret)
 	if err != nil {
 		return userCertificate{}, fmt.Errorf("the Secret %s/%s is not usable: %w", namespace, name, err)
 	}
@@ -72,7 +92,10 @@ func (t *translator) certificate(o object, namespace, name string) (userCertific
 
 // covers reports whether the certificate is valid for a host name or a wildcard.
 func (c userCertificate) covers(host string) bool {
-	return host == "" || slices.Contains(c.leaf.DNSNames, host) || c.leaf.VerifyHostname(host) == nil
+	_, parent, _ := strings.Cut(host, ".")
+	_, exact := slices.BinarySearch(c.leaf.DNSNames, host)
+	_, wildcard := slices.BinarySearch(c.leaf.DNSNames, "*."+parent)
+	return host == "" || exact || wildcard && parent != ""
 }
 
 // use returns the name by which the configuration refers to the certificate.

@@ -122,9 +122,13 @@ func (t *translator) targetPort(p GatewayPort) uint16 {
 	port := t.Previous.TargetPorts[p]
 	// Older versions let tenants write the record.
 	if _, shared := t.out.Ports[port]; shared || port < firstTargetPort || port > lastTargetPort {
+		if t.noTargetPorts {
+			return 0
+		}
 		taken := slices.Concat(slices.Collect(maps.Values(t.Previous.TargetPorts)), slices.Collect(maps.Values(t.out.TargetPorts)))
-		for port = firstTargetPort; slices.Contains(taken, port) || slices.Contains(t.ReservedPorts, int32(port)); port++ {
+		for port = firstTargetPort; slices.Contains(taken, port) || slices.Contains(t.ReservedPorts, int32(port)) || t.IsBalanced(int32(port)); port++ {
 			if port == lastTargetPort {
+				t.noTargetPorts = true
 				return 0
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"regexp/syntax"
 
+	"skiff/internal/grant"
 	"skiff/internal/ingressconfig"
 )
 
@@ -18,6 +19,14 @@ const (
 	maxEntries = 50_000
 	// maxAttached limits the hosts of all routes on all their listeners, which are found before any rule counts.
 	maxAttached = 4 * maxEntries
+	// maxDiscarded limits the bytes and entries of the drafts that did not fit, each of which may take as long as all that do.
+	maxDiscarded = 4 * maxConfigBytes
+	// maxNameBytes limits the names in the certificates of Secrets. Each counts with nameOverhead more than its length.
+	maxNameBytes, nameOverhead = 1 << 20, 24
+	// maxCertified limits the names that Ingresses without hosts claim by their certificates.
+	maxCertified = 10 * grant.MaxHosts
+	// maxListedGuests limits the items of all different values of AllowedNamespacesAnnotation.
+	maxListedGuests = 50_000
 	// maxAutomatic limits the certificates that Skiff provides.
 	maxAutomatic = 250
 	// maxRegexp is the size of the compiled program, which is about the time for each byte of a request.
@@ -30,8 +39,9 @@ var errNamespaceFull = errors.New("the namespace has too many hosts, rules or re
 
 // usage is what a namespace has used of its limits.
 type usage struct {
-	bytes, entries, automatic int
-	attached                  int
+	bytes, entries, automatic    int
+	attached, discarded          int
+	nameBytes, certified, guests int
 	// regexps has the size of the regular expressions of each binding.
 	regexps map[ingressconfig.Binding]int
 }
@@ -54,7 +64,11 @@ type draft struct {
 }
 
 func (t *translator) newDraft(namespace string) *draft {
-	return &draft{usage: *t.usageOf(namespace), regexps: map[ingressconfig.Binding]int{}}
+	d := &draft{usage: *t.usageOf(namespace), regexps: map[ingressconfig.Binding]int{}}
+	if d.usage.discarded > maxDiscarded {
+		d.usage.entries = maxEntries + 1
+	}
+	return d
 }
 
 // isFull reports whether the draft exceeds a limit. Callers stop then, because an object can multiply its size.
@@ -97,11 +111,13 @@ func sizeOf(v any) int {
 
 // commit adds a draft to the configuration of its namespace.
 func (t *translator) commit(namespace string, d *draft) error {
+	u := t.usageOf(namespace)
 	if d.isFull() {
+		u.discarded = min(u.discarded+d.usage.bytes-u.bytes+d.usage.entries-u.entries, maxDiscarded+1)
 		return errNamespaceFull
 	}
 	if len(d.routes)+len(d.hosts) > 0 {
-		c, u := t.config(namespace), t.usageOf(namespace)
+		c := t.config(namespace)
 		c.Routes, c.Hosts = append(c.Routes, d.routes...), append(c.Hosts, d.hosts...)
 		u.bytes, u.entries = d.usage.bytes, d.usage.entries
 		maps.Copy(u.regexps, d.regexps)

@@ -84,8 +84,9 @@ func (t *translator) claims() (claims []grant.Claim) {
 		hosts          []string
 	}
 	var uses []use
+	certified := map[certifiedUse]bool{}
 	for _, ing := range t.out.Ingresses {
-		uses = append(uses, use{ingressObject(ing), ingressObject(ing), append(hostsOf(ing), t.certifiedHosts(ing)...)})
+		uses = append(uses, use{ingressObject(ing), ingressObject(ing), append(hostsOf(ing), t.certifiedHosts(ing, certified)...)})
 	}
 	for _, g := range t.out.Gateways {
 		for _, l := range g.listeners {
@@ -104,11 +105,12 @@ func (t *translator) claims() (claims []grant.Claim) {
 		}
 	}
 	slices.SortStableFunc(uses, func(a, b use) int { return compareAge(a.object, b.object) })
+	lists := map[guestList][]string{}
 	guests := map[ingressconfig.Source][]string{}
 	for _, u := range uses {
 		holder := u.holder.source()
 		if _, known := guests[holder]; !known {
-			guests[holder] = splitList(u.holder.GetAnnotations()[AllowedNamespacesAnnotation])
+			guests[holder] = t.guestsOf(u.holder, lists)
 		}
 		for _, host := range u.hosts {
 			claims = append(claims, grant.Claim{Namespace: holder.Namespace, Host: host, Deep: u.object.hasDeepWildcards(), Guests: guests[holder]})
@@ -117,23 +119,55 @@ func (t *translator) claims() (claims []grant.Claim) {
 	return claims
 }
 
+// guestList is a value of AllowedNamespacesAnnotation in a namespace.
+type guestList struct{ namespace, text string }
+
+// guestsOf reads an object's AllowedNamespacesAnnotation. known has the results so far.
+func (t *translator) guestsOf(o object, known map[guestList][]string) []string {
+	key, u := guestList{o.GetNamespace(), o.GetAnnotations()[AllowedNamespacesAnnotation]}, t.usageOf(o.GetNamespace())
+	if guests, ok := known[key]; ok || key.text == "" {
+		return guests
+	}
+	if u.guests > maxListedGuests {
+		t.warn(o, "LimitExceeded", "Ignoring the annotation %s, because those of the namespace are too long", AllowedNamespacesAnnotation)
+		return nil
+	}
+	known[key] = splitList(key.text)
+	u.guests += len(known[key])
+	return known[key]
+}
+
+// certifiedUse is a Secret of Ingresses without hosts. Those with the same guests make the same claims.
+type certifiedUse struct {
+	guestList
+	secret string
+}
+
 // certifiedHosts returns the names for which an Ingress without hosts has a certificate. Clients reach it under these.
-func (t *translator) certifiedHosts(ing *networkingv1.Ingress) (hosts []string) {
+// It leaves out what older Ingresses have claimed, which it records in claimed.
+func (t *translator) certifiedHosts(ing *networkingv1.Ingress, claimed map[certifiedUse]bool) (hosts []string) {
 	if !slices.Contains(ruleHosts(ing), "") {
 		return nil
 	}
+	u := t.usageOf(ing.Namespace)
 	for _, entry := range ing.Spec.TLS {
-		if len(entry.Hosts) > 0 || entry.SecretName == "" || len(hosts) >= grant.MaxHosts {
+		key := certifiedUse{guestList{ing.Namespace, ing.Annotations[AllowedNamespacesAnnotation]}, entry.SecretName}
+		if len(entry.Hosts) > 0 || entry.SecretName == "" || u.certified == maxCertified {
 			continue
 		}
-		if secret := t.Objects.Secret(ing.Namespace, entry.SecretName); secret != nil {
-			if leaf, err := t.Objects.Certificate(secret); err == nil {
-				for _, name := range leaf.DNSNames {
-					// Not wildcards: such a certificate is the default for the hosts of all namespaces.
-					if name = strings.ToLower(name); len(validation.IsDNS1123Subdomain(name)) == 0 {
-						hosts = append(hosts, name)
-					}
-				}
+		secret := t.Objects.Secret(ing.Namespace, entry.SecretName)
+		if secret == nil || claimed[key] {
+			continue
+		}
+		claimed[key] = true
+		leaf, err := t.leafOf(secret)
+		if err != nil {
+			continue // addTLS reports it
+		}
+		for _, name := range leaf.DNSNames[:min(len(leaf.DNSNames), maxCertified-u.certified)] {
+			// Not wildcards: such a certificate is the default for the hosts of all namespaces.
+			if u.certified++; len(validation.IsDNS1123Subdomain(name)) == 0 {
+				hosts = append(hosts, name)
 			}
 		}
 	}
@@ -193,11 +227,17 @@ func (t *translator) warnOfLostHosts() {
 	}
 	delete(bare, "")
 	hosts := slices.Sorted(maps.Keys(bare))
+	firstLost := map[string]int{} // by namespace
 	for _, ing := range t.out.Ingresses {
 		if !slices.Contains(ruleHosts(ing), "") {
 			continue
 		}
-		if i := slices.IndexFunc(hosts, func(h string) bool { return bare[h].Until.IsZero() && !bare[h].Admits(ing.Namespace) }); i >= 0 {
+		i, known := firstLost[ing.Namespace]
+		if !known {
+			i = slices.IndexFunc(hosts, func(h string) bool { return bare[h].Until.IsZero() && !bare[h].Admits(ing.Namespace) })
+			firstLost[ing.Namespace] = i
+		}
+		if i >= 0 {
 			t.warn(ingressObject(ing), "HostConflict", "The rules without a host do not apply to %s, because the namespace %s has it", hosts[i], bare[hosts[i]].Namespace)
 		}
 	}

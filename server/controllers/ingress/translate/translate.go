@@ -131,6 +131,10 @@ type translator struct {
 	usage        map[string]*usage
 	hosts        *grant.Hosts
 	refusedHosts map[hostUse]hostRefusal
+	// noTargetPorts means that a search for a free one has failed.
+	noTargetPorts bool
+	// leaves has the usable certificates.
+	leaves map[*corev1.Secret]*x509.Certificate
 	// paths and streams have the source that has got each of them.
 	paths   map[hostPath]ingressconfig.Source
 	streams map[ingressconfig.Binding]ingressconfig.Source
@@ -145,7 +149,7 @@ type translator struct {
 // Translate returns the configuration for the objects.
 func Translate(in Input) *Output {
 	t := &translator{
-		Input: in, usage: map[string]*usage{}, refusedHosts: map[hostUse]hostRefusal{},
+		Input: in, usage: map[string]*usage{}, refusedHosts: map[hostUse]hostRefusal{}, leaves: map[*corev1.Secret]*x509.Certificate{},
 		paths: map[hostPath]ingressconfig.Source{}, streams: map[ingressconfig.Binding]ingressconfig.Source{},
 		policies: map[policyKey][]attachedPolicy{}, checked: map[section]error{}, closedHosts: map[usedBinding]error{},
 		out: &Output{

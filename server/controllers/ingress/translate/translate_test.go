@@ -110,13 +110,13 @@ func (c *cluster) add(manifest string) {
 	}
 }
 
-// secretData generates a certificate for the key host, with the flaw that the key flaw names.
+// secretData generates a certificate for the names in the key host, with the flaw that the key flaw names.
 func (c *cluster) secretData(from map[string]string) map[string][]byte {
 	if from["host"] == "" {
 		return map[string][]byte{PasswordsKey: []byte(from[PasswordsKey])}
 	}
 	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	template := &x509.Certificate{DNSNames: []string{from["host"]}, NotAfter: now.Add(time.Hour)}
+	template := &x509.Certificate{DNSNames: strings.Fields(from["host"]), NotAfter: now.Add(time.Hour)}
 	if from["flaw"] == "expired" {
 		template.NotAfter = now
 	}
