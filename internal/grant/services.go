@@ -81,19 +81,6 @@ func WholeAddresses(svc *corev1.Service) []netip.Addr {
 	return addresses
 }
 
-// AddressesWith returns the addresses, besides its cluster IPs, at which a Service has one of the ports in its spec.
-func AddressesWith(svc *corev1.Service, protocol corev1.Protocol, number int32) []netip.Addr {
-	addresses := WholeAddresses(svc)
-	for i := range svc.Status.LoadBalancer.Ingress {
-		entry := &svc.Status.LoadBalancer.Ingress[i]
-		works := func(p corev1.PortStatus) bool { return p.Error == nil && p.Port == number && p.Protocol == protocol }
-		if a, ok := Address(entry); ok && BuiltIn(svc) != "" && slices.ContainsFunc(entry.Ports, works) {
-			addresses = append(addresses, a)
-		}
-	}
-	return addresses
-}
-
 func externalIPs(svc *corev1.Service) (addresses []netip.Addr) {
 	if svc.Spec.Type == corev1.ServiceTypeExternalName || svc.Spec.ClusterIP == corev1.ClusterIPNone {
 		return nil

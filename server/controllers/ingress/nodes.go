@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -98,20 +99,31 @@ func nodeEndpoint(nodes []*corev1.Node, ports []uint16) endpoint {
 	return e
 }
 
-// isBalanced reports whether a service has a TCP port on the address of one of the nodes. It would lose that if the proxy
-// began to listen, because programs on a box take precedence.
-func (r *reconciler) isBalanced(nodes []*corev1.Node, port int32) bool {
-	for _, svc := range list[corev1.Service](r.objects.services) {
-		if !slices.ContainsFunc(svc.Spec.Ports, func(p corev1.ServicePort) bool { return p.Port == port && p.Protocol == corev1.ProtocolTCP }) {
-			continue
-		}
-		for _, a := range grant.AddressesWith(svc, corev1.ProtocolTCP, port) {
-			if slices.ContainsFunc(nodes, func(n *corev1.Node) bool { return nodeutil.HasAddress(n, a) }) {
-				return r.objects.Service(svc.Namespace, svc.Name) != nil // its changes now trigger the controller
+// isBalanced returns a function that reports whether a service has a TCP port on the addresses of the nodes. It would lose
+// that if the proxy began to listen, because programs on a box take precedence.
+func (r *reconciler) isBalanced(nodes []*corev1.Node) func(port int32) bool {
+	isOfNode := func(a netip.Addr) bool {
+		return slices.ContainsFunc(nodes, func(n *corev1.Node) bool { return nodeutil.HasAddress(n, a) })
+	}
+	holders := sync.OnceValue(func() map[int32]*corev1.Service {
+		holders := map[int32]*corev1.Service{}
+		for _, svc := range list[corev1.Service](r.objects.services) {
+			ports := grant.HeldOnNodes(svc)
+			if slices.ContainsFunc(grant.WholeAddresses(svc), isOfNode) {
+				ports = svc.Spec.Ports
+			}
+			for _, p := range ports {
+				if p.Protocol == corev1.ProtocolTCP {
+					holders[p.Port] = svc
+				}
 			}
 		}
+		return holders
+	})
+	return func(port int32) bool {
+		svc := holders()[port]
+		return svc != nil && r.objects.Service(svc.Namespace, svc.Name) != nil // its changes now trigger the controller
 	}
-	return false
 }
 
 // isOpen reports whether the proxy has a port already.

@@ -115,7 +115,7 @@ func (r *reconciler) input(ctx context.Context, nodes []*corev1.Node) (in transl
 			in.ReservedPorts = append(in.ReservedPorts, p.HostPort)
 		}
 	}
-	in.IsOpen, in.IsBalanced = r.isOpen, func(port int32) bool { return r.isBalanced(nodes, port) }
+	in.IsOpen, in.IsBalanced = r.isOpen, r.isBalanced(nodes)
 	if r.previous != nil {
 		in.Previous = r.previous.Allocations
 	} else {

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/internal/grant"
 	"skiff/proxy/service"
 )
 
@@ -34,6 +35,8 @@ type balancer struct {
 	addresses []netip.Addr
 	ingress   []corev1.LoadBalancerIngress
 	problems  []problem
+	// kept are the ports of the nodes that stay with it while it has no address.
+	kept []corev1.ServicePort
 }
 
 // problem is a reason why a service does not get all that it asks for.
@@ -107,7 +110,7 @@ func (b *balancer) condition() metav1.Condition {
 		messages = append(messages, p.message)
 	}
 	if len(messages) > 0 {
-		c.Reason, c.Message = b.problems[0].reason, strings.Join(messages, "; ")
+		c.Reason, c.Message = b.problems[0].reason, grant.Keeping(strings.Join(messages, "; "), b.kept)
 	}
 	return c
 }

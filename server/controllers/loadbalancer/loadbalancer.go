@@ -28,6 +28,7 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
+	"skiff/internal/grant"
 	"skiff/internal/informers"
 	"skiff/proxy/service"
 	"skiff/server/reconcile"
@@ -170,8 +171,8 @@ func (r *reconciler) write(ctx context.Context, old *corev1.Service, status *cor
 	r.written[svc.UID] = svc
 	now := conditionOf(svc)
 	// Having no nodes is normal while pods start.
-	if now.Message != "" && now.Message != conditionOf(old).Message && now.Reason != reasonNoNodes {
-		r.events.Event(svc, corev1.EventTypeWarning, now.Reason, now.Message)
+	if message := grant.WithoutKeeping(now.Message); message != "" && message != grant.WithoutKeeping(conditionOf(old).Message) && now.Reason != reasonNoNodes {
+		r.events.Event(svc, corev1.EventTypeWarning, now.Reason, message)
 	}
 	if service.SourceOf(svc) == service.PoolAddresses {
 		for _, a := range addressesOf(&svc.Status) {

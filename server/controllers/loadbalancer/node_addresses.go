@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"skiff/internal/clusterinfo"
+	"skiff/internal/grant"
 	"skiff/internal/nodeutil"
 	"skiff/proxy/service"
 	"skiff/server/reconcile"
@@ -60,8 +61,8 @@ func (r *reconciler) canBeOfNode(a netip.Addr) bool {
 func (r *reconciler) assignNodeAddresses(balancers []*balancer, foreign []*corev1.Service, hosts []host, reserved *service.Reserved) error {
 	holders := portHolders{}
 	for _, b := range balancers {
-		if service.SourceOf(b.svc) == service.NodeAddresses {
-			holders.keep(b.svc, allNodes)
+		for _, p := range grant.HeldOnNodes(b.svc) {
+			holders.take(b.svc, frontend{allNodes, service.PortOf(p.Protocol, p.Port)})
 		}
 	}
 	for _, svc := range foreign {
@@ -71,8 +72,8 @@ func (r *reconciler) assignNodeAddresses(balancers []*balancer, foreign []*corev
 			}
 		}
 	}
-	// The status of a service does not show its ports while it has no address, for example while its only
-	// pod restarts. They must not go to a service that waits for them.
+	// Earlier versions did not record the ports of a service without an address. They must not go to a service
+	// that waits for them.
 	settled := func(b *balancer) bool {
 		c := conditionOf(b.svc)
 		return c.Type == string(service.NodeAddresses) && c.Reason != reasonPortConflict
@@ -100,7 +101,8 @@ func (r *reconciler) refusePorts(b *balancer, holders portHolders, reserved *ser
 			continue
 		}
 		holder := holders.take(b.svc, frontend{allNodes, port})
-		// A node port has no other address to go to, so it takes precedence.
+		// A node port has no other address to go to, so it takes precedence. The API server allocates none that a load
+		// balancer holds, unless both ask at the same moment, or that one's namespace has more than its share.
 		for _, other := range reconcile.ByIndex[corev1.Service](r.services, byNodePort, port.String()) {
 			if other.UID != b.svc.UID {
 				holder = other
@@ -153,6 +155,9 @@ func (r *reconciler) listHosts(b *balancer, hosts []host, refused map[service.Po
 		}
 	}
 	explainAbsence(b, hosts)
+	if len(b.ingress) == 0 && !slices.ContainsFunc(b.problems, func(p problem) bool { return p.reason == reasonPortInUse }) {
+		b.kept = slices.DeleteFunc(slices.Clone(b.svc.Spec.Ports), func(p corev1.ServicePort) bool { return refused[service.PortOf(p.Protocol, p.Port)] != "" })
+	}
 	return nil
 }
 

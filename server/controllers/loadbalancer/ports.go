@@ -20,13 +20,13 @@ type frontend struct {
 
 var allNodes netip.Addr
 
-// keep gives a service the ports that its status shows as working, and that it still asks for.
+// keep gives a service the ports of a pool's address that its status shows as working, and that it still asks for.
 func (h portHolders) keep(svc *corev1.Service, addr netip.Addr) {
 	granted := map[service.Port]bool{}
 	for _, ingress := range svc.Status.LoadBalancer.Ingress {
 		a, forwarded := grant.Address(&ingress)
 		for _, p := range ingress.Ports {
-			if forwarded && p.Error == nil && (addr == allNodes || a == addr) {
+			if forwarded && p.Error == nil && a == addr {
 				granted[service.PortOf(p.Protocol, p.Port)] = true
 			}
 		}

@@ -29,17 +29,17 @@ type portQuota struct {
 	now  func() time.Time
 
 	mu    sync.Mutex
-	given map[types.NamespacedName]grant
+	given map[types.NamespacedName]allotment
 }
 
-// grant records how many ports a service got, and when.
-type grant struct {
+// allotment records how many ports a service got, and when.
+type allotment struct {
 	ports int
 	at    time.Time
 }
 
 func newPortQuota(ports PortRange, now func() time.Time) *portQuota {
-	return &portQuota{most: max(ports.Size/portQuotaFraction, minPortQuota), now: now, given: map[types.NamespacedName]grant{}}
+	return &portQuota{most: max(ports.Size/portQuotaFraction, minPortQuota), now: now, given: map[types.NamespacedName]allotment{}}
 }
 
 // check returns an error if s uses more ports than before and its namespace would exceed its
@@ -77,6 +77,6 @@ func (p *portQuota) check(ctx context.Context, r registry.Reader, s, old *corev1
 			"namespace %s would use %d node ports, the limit is %d; if a load balancer needs no node ports, set allocateLoadBalancerNodePorts to false",
 			s.Namespace, all, p.most)))
 	}
-	p.given[types.NamespacedName{Namespace: s.Namespace, Name: s.Name}] = grant{ports, p.now()}
+	p.given[types.NamespacedName{Namespace: s.Namespace, Name: s.Name}] = allotment{ports, p.now()}
 	return nil
 }

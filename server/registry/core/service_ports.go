@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -30,14 +31,18 @@ type portPicker struct {
 	own map[int32]bool
 	// reserved contains ports that are never allocated.
 	reserved map[int32]bool
+	// balanced reads all services when it is first called.
+	balanced func() (balancedPorts, error)
 }
+
+func (r PortRange) contains(port int32) bool { return int(port) >= r.Base && int(port) < r.Base+r.Size }
 
 // take allocates the given port.
 func (p *portPicker) take(ctx context.Context, port int32) error {
 	if p.own[port] {
 		return nil
 	}
-	if int(port) < p.ports.Base || int(port) >= p.ports.Base+p.ports.Size {
+	if !p.ports.contains(port) {
 		return fmt.Errorf("provided port is not in the valid range. The range of valid ports is %d-%d", p.ports.Base, p.ports.Base+p.ports.Size-1)
 	}
 	taken, err := p.read.Exists(ctx, portKey(port))
@@ -53,11 +58,15 @@ func (p *portPicker) take(ctx context.Context, port int32) error {
 
 // any allocates any free port.
 func (p *portPicker) any(ctx context.Context) (int32, error) {
+	held, err := p.balanced()
+	if err != nil {
+		return 0, err
+	}
 	size := uint64(p.ports.Size)
 	reserved := rangeOffset(size, 16, 128, 32)
 	n, err := pick(reserved, size, func(n uint64) (bool, error) {
 		port := int32(p.ports.Base) + int32(n)
-		if p.own[port] || p.reserved[port] {
+		if p.own[port] || p.reserved[port] || held[port] != nil {
 			return false, nil
 		}
 		taken, err := p.read.Exists(ctx, portKey(port))
@@ -73,16 +82,25 @@ func (p *portPicker) any(ctx context.Context) (int32, error) {
 
 func (a *allocator) allocatePorts(ctx context.Context, r registry.Reader, s, old *corev1.Service) error {
 	p := &portPicker{ports: a.ports, read: r, own: map[int32]bool{}, reserved: a.reserved}
+	p.balanced = sync.OnceValues(func() (balancedPorts, error) { return a.balancedPorts(ctx, r, s) })
 	if old != nil {
 		for _, port := range nodePorts(&old.Spec) {
 			p.own[port] = true
 		}
 	}
-	if takesNodePorts(&s.Spec) {
-		if err := p.takeNodePorts(ctx, s, old == nil); err != nil {
-			return err
-		}
+	if !takesNodePorts(&s.Spec) {
+		return nil
 	}
+	if err := p.takeNodePorts(ctx, s, old == nil); err != nil {
+		return err
+	}
+	if err := p.takeHealthPort(ctx, s, old); err != nil {
+		return err
+	}
+	return p.checkBalanced(s, old)
+}
+
+func (p *portPicker) takeHealthPort(ctx context.Context, s, old *corev1.Service) error {
 	if !needsHealthPort(&s.Spec) || old != nil && needsHealthPort(&old.Spec) {
 		return nil
 	}
