@@ -14,6 +14,7 @@ const keeps = "; it keeps the ports "
 
 // Keeping returns the message for the NodeAddressesCondition of a Service without addresses that keeps these ports.
 func Keeping(message string, ports []corev1.ServicePort) string {
+	message = strings.ReplaceAll(message, keeps, "…") // it can quote the Service's annotations
 	if len(ports) == 0 {
 		return message
 	}
