@@ -96,6 +96,8 @@ func start(t *testing.T) *cluster {
 	})
 	must(t, err)
 	must(t, bootstrap.Ensure(ctx, c.admin))
+	f.Start(ctx)
+	synctest.Wait() // as in a server, the roles apply before the controllers start
 	names := pki.ServerNames{NodeName: "server", ClusterDomain: "cluster.local", NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, Extra: []string{"*.example.com"}}
 	clk := clock.RealClock{}
 	own := kubernetes.NewForConfigOrDie(controllertest.Enforce(t, apiclient.InProcess(identity.Handler(c.api), identity.ControllerManager), identity.ControllerManager))
