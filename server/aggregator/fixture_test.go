@@ -139,7 +139,8 @@ func newCluster(t *testing.T) *cluster {
 		MaxReads: 4, MaxWrites: 4, MaxMemory: 256 << 20, Logger: c.log,
 	}))
 	c.remote = &http.Client{
-		Transport:     &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.listener.DialContext(ctx) }},
+		// A deadline of bufconn can fire after it was removed, which cancels the next request on that connection.
+		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.listener.DialContext(ctx) }},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return c
