@@ -132,7 +132,7 @@ func (c *tenantChart) refusesInjections() {
 		{"text", "a" + binding + "a: b\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: rest}\ndata:", "ClusterRoleBinding taken"},
 		{"text", "a" + binding + "helm.sh/hook: pre-upgrade\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: rest}\ndata:", "ClusterRoleBinding taken"},
 		{"text", "a\n---\napiVersion: v1\nkind: Secret\nmetadata: {name: sh.helm.release.v1.app.v99}\nstringData:", "Secret sh.helm.release.v1.app.v99"},
-		{"text", "a\n---\napiVersion: v1\nkind: Secret\nmetadata: {name: values}\nstringData:", "Secret values"},
+		{"text", "a\n---\napiVersion: v1\nkind: Secret\nmetadata: {name: later}\nstringData:", "Secret later"},
 		{"user", "mallory", "ClusterRoleBinding app"},
 		{"template", `{{ lookup "v1" "Secret" "kube-system" "" | toJson }}`, "/namespaces/kube-system/secrets"},
 	} {
