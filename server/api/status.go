@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"skiff/internal/identity"
 	"skiff/server/registry"
 )
 
@@ -38,7 +39,7 @@ func (s *Server) statusOf(err error, where ...any) *metav1.Status {
 	return &metav1.Status{Status: metav1.StatusFailure, Code: http.StatusInternalServerError, Reason: metav1.StatusReasonUnknown, Message: err.Error()}
 }
 
-// maxOwnMessage limits the length of errors for this process, in bytes. Controllers copy them into statuses, which are
+// maxOwnMessage limits the length of errors for controllers, in bytes. They copy them into statuses, which are
 // written even in a full namespace, and a tenant's policy can make them as long as it likes.
 const maxOwnMessage = 2 << 10
 
@@ -51,7 +52,7 @@ func (c *call) fail(err error) {
 		panic(http.ErrAbortHandler)
 	}
 	status := c.s.statusOf(err, "verb", c.info.Verb, "resource", c.info.Resource, "path", c.r.URL.Path)
-	if !c.remote && len(status.Message) > maxOwnMessage {
+	if identity.IsOwn(c.user) && len(status.Message) > maxOwnMessage {
 		status.Message = strings.ToValidUTF8(status.Message[:maxOwnMessage], "") + "..."
 	}
 	c.failure = status

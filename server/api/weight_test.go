@@ -17,6 +17,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/server/admission"
+	"skiff/internal/apiclient"
+	own "skiff/internal/identity"
 	"skiff/server/api"
 	"skiff/server/registry"
 	"skiff/server/registry/builtin"
@@ -202,7 +204,8 @@ func (h *holder) Admit(context.Context, *admission.Attributes) error {
 // TestErrorsForControllers checks that what a controller may copy into a status is short.
 func TestErrorsForControllers(t *testing.T) {
 	f := newFixture(t, func(c *api.Config) { c.Resources = builtin.Resources(builtin.Deps{}) })
-	_, err := kubernetes.NewForConfigOrDie(f.local).CoreV1().ConfigMaps("default").Create(t.Context(), configMap("a", strings.Repeat("ü", 10_000), ""), metav1.CreateOptions{})
+	controller := kubernetes.NewForConfigOrDie(apiclient.InProcess(f.server, own.Account("job-controller")))
+	_, err := controller.CoreV1().ConfigMaps("default").Create(t.Context(), configMap("a", strings.Repeat("ü", 10_000), ""), metav1.CreateOptions{})
 	if !apierrors.IsInvalid(err) || len(err.Error()) > 3<<10 {
 		t.Errorf("%d bytes: %.200v", len(fmt.Sprint(err)), err)
 	}
