@@ -16,9 +16,9 @@ import (
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/server/admission"
 	"skiff/internal/apiclient"
 	own "skiff/internal/identity"
+	"skiff/server/admission"
 	"skiff/server/api"
 	"skiff/server/registry"
 	"skiff/server/registry/builtin"
