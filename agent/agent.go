@@ -16,13 +16,13 @@ import (
 	"skiff/agent/kubelet"
 	"skiff/agent/node"
 	"skiff/agent/offline"
-	"skiff/internal/clusterinfo"
-	"skiff/internal/datadir"
-	"skiff/internal/hostnet"
-	"skiff/internal/informers"
-	"skiff/internal/memory"
-	"skiff/internal/userlimit"
-	"skiff/internal/wallclock"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/host/memory"
+	"skiff/internal/host/userlimit"
+	"skiff/internal/host/wallclock"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // Agent runs a node that joins a cluster served by another box.

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/stats"
 
 	"skiff/agent/node"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
 	"skiff/runtime/containerd"
 	"skiff/runtime/cri/fake"

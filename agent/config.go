@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 
 	"skiff/agent/node"
-	"skiff/internal/clusterinfo"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 	"skiff/internal/upgrade"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // TestDNSOfAnotherProgram checks that pods use the DNS server at its service address, and that the

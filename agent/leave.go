@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"skiff/agent/join"
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 )
 
 // Leave removes the node of an agent's data directory from its cluster for good; see join.Leave.

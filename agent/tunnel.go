@@ -9,8 +9,8 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 
 	"skiff/agent/tunnel"
-	"skiff/internal/clusterinfo"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // runTunnels maintains a tunnel to each server. Through it, the server can connect to the node's

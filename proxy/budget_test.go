@@ -9,7 +9,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/proxy/nft/nfttest"
 	"skiff/proxy/service"
 )

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/proxy/healthcheck"
 	"skiff/proxy/service"
 )

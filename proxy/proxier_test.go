@@ -24,7 +24,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/internal/metric/metrictest"
 	"skiff/proxy/healthcheck"
 	"skiff/proxy/nft/nfttest"

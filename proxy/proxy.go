@@ -20,8 +20,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/hostnet"
-	"skiff/internal/informers"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/kube/informers"
 	"skiff/proxy/dns"
 	"skiff/proxy/firewall"
 	"skiff/proxy/healthcheck"

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 )
 
 // SetAddedServiceCIDRs changes the service ranges besides the configured ones.

@@ -11,8 +11,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/grant"
-	"skiff/internal/informers"
+	"skiff/internal/kube/grant"
+	"skiff/internal/kube/informers"
 	"skiff/proxy/service"
 )
 

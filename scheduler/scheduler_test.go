@@ -19,10 +19,10 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
-	"skiff/internal/identity"
-	"skiff/internal/informers"
+	"skiff/internal/kube/identity"
+	"skiff/internal/kube/informers"
 	"skiff/scheduler"
-	"skiff/server/reconcile/controllertest"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 // cluster runs a scheduler in virtual time against a fake API. As in the real API, the binding

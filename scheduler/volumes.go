@@ -7,7 +7,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/scheduler/framework"
 )
 

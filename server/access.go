@@ -3,11 +3,11 @@ package server
 import (
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 
-	"skiff/server/authn"
-	"skiff/server/authn/token"
-	"skiff/server/authz"
+	"skiff/server/auth/authn"
+	"skiff/server/auth/authn/token"
+	"skiff/server/auth/authz"
+	"skiff/server/cluster/join"
 	"skiff/server/dashboard"
-	"skiff/server/join"
 )
 
 // makeAuthentication creates what issues the tokens of service accounts, and what identifies clients.

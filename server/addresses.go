@@ -7,9 +7,9 @@ import (
 	"strconv"
 
 	"skiff/agent/node"
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 	"skiff/internal/pki"
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 )
 
 // addresses are the addresses at which others reach this node and its server.

@@ -8,11 +8,11 @@ import (
 	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
 
 	"skiff/internal/pki"
-	"skiff/server/aggregator"
+	"skiff/server/cluster/nodeconn"
 	"skiff/server/controllers"
 	"skiff/server/controllers/apiserviceregistration"
 	"skiff/server/controllers/clusterauthenticationtrust"
-	"skiff/server/nodeconn"
+	"skiff/server/extensions/aggregator"
 	"skiff/server/registry/apiregistration"
 )
 

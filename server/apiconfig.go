@@ -5,8 +5,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"skiff/internal/memory"
-	"skiff/internal/tlsconfig"
+	"skiff/internal/host/memory"
+	"skiff/internal/network/tlsconfig"
 	"skiff/server/registry"
 	"skiff/server/registry/builtin"
 )

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"skiff/server/audit"
+	"skiff/server/auth/audit"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/clusterinfo"
 	"skiff/internal/pki"
-	"skiff/server/carotation"
-	"skiff/server/join"
+	"skiff/internal/protocol/clusterinfo"
+	"skiff/server/cluster/carotation"
+	"skiff/server/cluster/join"
 )
 
 // membersOf returns a function that reports for each server of the store whether it is reachable.

@@ -12,12 +12,12 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 	"skiff/proxy/overlay"
-	"skiff/server/join"
-	"skiff/server/membership"
+	"skiff/server/cluster/join"
+	"skiff/server/cluster/membership"
 )
 
 // joinServers makes this machine a server of the cluster of c.Server, if that is set and it has not

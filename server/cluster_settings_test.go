@@ -7,10 +7,10 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/clusterinfo"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 	"skiff/proxy/overlay"
-	"skiff/server/join"
+	"skiff/server/cluster/join"
 )
 
 // TestAdopt merges the cluster's settings into those of a user who has set at most one flag.

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/node"
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // clusterInfo returns the part of the cluster information for nodes that comes from the

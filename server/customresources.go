@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"time"
 
+	"skiff/server/cluster/nodeconn"
 	"skiff/server/controllers/definitions"
-	"skiff/server/crd"
-	"skiff/server/nodeconn"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/extensions/crd"
 	"skiff/server/registry/builtin"
 )
 

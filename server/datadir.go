@@ -10,10 +10,10 @@ import (
 	"slices"
 
 	"skiff/agent/node"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
 	"skiff/server/backup"
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 )
 
 // openDataDir locks the data directory and fills in the node's name. It fails if another process

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
 )
 

@@ -8,12 +8,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/server/backup"
+	"skiff/server/cluster/join"
+	"skiff/server/cluster/membership"
+	"skiff/server/cluster/peertls"
 	"skiff/server/encryption"
-	"skiff/server/join"
-	"skiff/server/membership"
-	"skiff/server/peertls"
 	"skiff/store/cluster"
 	"skiff/store/etcd"
 )

@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // familiesOf names the IP families of ranges, in their order.

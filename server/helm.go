@@ -5,11 +5,11 @@ import (
 	"os"
 	"path/filepath"
 
-	"skiff/internal/datadir"
-	"skiff/internal/helmchart"
-	"skiff/internal/memory"
-	"skiff/internal/mounts"
-	"skiff/runtime/payload"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/memory"
+	"skiff/internal/host/mounts"
+	"skiff/internal/programs"
+	"skiff/internal/protocol/helmchart"
 	"skiff/server/controllers/definitions"
 	"skiff/server/controllers/helm"
 )
@@ -37,8 +37,8 @@ func (l leader) helm() helm.Helm {
 		API: l.api, BoxMemory: memory.Total(),
 		Kubectl: func() (string, error) {
 			memory.ReleaseAfterWork()
-			dir, err := payload.Stage(filepath.Join(l.cfg.DataDir, "bin"), payload.Kubectl)
-			return filepath.Join(dir, payload.Kubectl), err
+			dir, err := programs.Stage(filepath.Join(l.cfg.DataDir, "bin"), programs.Kubectl)
+			return filepath.Join(dir, programs.Kubectl), err
 		},
 		Static: l.files,
 	}

@@ -4,8 +4,8 @@ import (
 	"net/http"
 
 	"skiff/agent/kubelet/image"
-	authznode "skiff/server/authz/node"
-	"skiff/server/imagerelay"
+	authznode "skiff/server/auth/authz/node"
+	"skiff/server/cluster/imagerelay"
 )
 
 // imageRelay returns what passes images from node to node.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 )
 
 // sharedInformers are the informers of the whole process. They start when the first component needs

@@ -9,11 +9,11 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
 
-	"skiff/internal/apiclient"
+	"skiff/internal/kube/apiclient"
+	"skiff/server/controllers/reconcile"
 	"skiff/server/manifests"
 	"skiff/server/manifests/fileset"
 	"skiff/server/manifests/folder"
-	"skiff/server/reconcile"
 )
 
 // makeFiles creates the access to the cluster's manifests and chart archives, and the watch of this server's folders.

@@ -9,10 +9,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
+	"skiff/server/cluster/join"
+	"skiff/server/cluster/membership"
 	"skiff/server/controllers/noderole"
-	"skiff/server/join"
-	"skiff/server/membership"
 )
 
 // admission returns the configuration that decides which machines may join as servers.

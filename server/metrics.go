@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"skiff/internal/apiclient"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/apiclient"
+	"skiff/server/controllers/reconcile"
 )
 
 // registerMetrics registers the metrics of all components at the API server's /metrics.

@@ -8,7 +8,7 @@ import (
 	"skiff/internal/metric/metrictest"
 	"skiff/proxy"
 	"skiff/server/backup"
-	"skiff/server/join"
+	"skiff/server/cluster/join"
 )
 
 // silent is an Observer that ignores everything.

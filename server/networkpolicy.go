@@ -2,7 +2,7 @@ package server
 
 import (
 	"skiff/proxy/overlay"
-	"skiff/server/networkpolicyfeed"
+	"skiff/server/cluster/networkpolicyfeed"
 )
 
 // networkPolicyFeed returns what serves the network policies to nodes.

@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
-	"skiff/internal/memory"
-	"skiff/internal/nodeutil"
+	"skiff/internal/host/memory"
+	"skiff/internal/kube/nodeutil"
 	"skiff/store"
 )
 

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/datadir"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
-	"skiff/server/membership"
-	"skiff/server/peertls"
+	"skiff/server/cluster/membership"
+	"skiff/server/cluster/peertls"
 	"skiff/store/cluster"
 )
 

@@ -7,9 +7,9 @@ import (
 	"net/netip"
 	"os"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 )
 
 // Rejoin joins the cluster of c.Server as the server c.NodeName, although the data directory has the

@@ -14,16 +14,16 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skiff/agent/node"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/userlimit"
+	"skiff/internal/host/wallclock"
 	"skiff/internal/pki"
 	"skiff/internal/upgrade"
-	"skiff/internal/userlimit"
-	"skiff/internal/wallclock"
+	"skiff/server/cluster/join"
+	"skiff/server/cluster/membership"
+	"skiff/server/cluster/peertls"
 	"skiff/server/encryption"
 	"skiff/server/encryption/kek"
-	"skiff/server/join"
-	"skiff/server/membership"
-	"skiff/server/peertls"
 )
 
 // Server runs a cluster's control plane and this machine's node.

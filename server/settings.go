@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"skiff/server/admission"
-	"skiff/server/peertls"
+	"skiff/server/cluster/peertls"
 )
 
 // SettingsPath is the path at which administrators get the server's Settings (GET).

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"skiff/server/authn"
-	"skiff/server/authn/oidc"
-	"skiff/server/authz"
+	"skiff/server/auth/authn"
+	"skiff/server/auth/authn/oidc"
+	"skiff/server/auth/authz"
 )
 
 // TestSharedSettings checks that a joining server adopts the settings of the others, and that a

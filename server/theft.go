@@ -14,9 +14,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/agent/node"
-	"skiff/internal/apiclient"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/apiclient"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/ingressconfig"
 	"skiff/server/backup"
 	"skiff/server/controllers/csrapproving"
 	"skiff/server/controllers/csrsigning"

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"skiff/internal/memory"
+	"skiff/internal/host/memory"
 	"skiff/internal/pki"
-	"skiff/server/carotation"
+	"skiff/server/cluster/carotation"
 	"skiff/server/encryption"
 	"skiff/store/cluster"
 )

@@ -16,8 +16,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/util/cert"
 
-	"skiff/internal/clusterinfo"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 func poolOf(certs []*x509.Certificate) *x509.CertPool {

@@ -32,8 +32,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/kubernetes/scheme"
 
-	"skiff/internal/clusterinfo"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // fakeServer is an API server for joining nodes, with in-memory connections, so that tests can use

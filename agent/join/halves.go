@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // TestHalves checks which responses a node uses, where it connects after each, and when it starts its watches over.

@@ -19,9 +19,9 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/connrotation"
 
-	"skiff/internal/apiclient"
-	"skiff/internal/clusterinfo"
+	"skiff/internal/kube/apiclient"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // Config configures a node's membership in a cluster.

@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"skiff/internal/clusterinfo"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // inJune runs a test in virtual time that starts in June 2026, when certificates are valid.

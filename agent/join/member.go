@@ -19,8 +19,8 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/connrotation"
 
-	"skiff/internal/clusterinfo"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // NodeIdentity is a node's membership in a cluster. It is safe for concurrent use.

@@ -16,9 +16,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/util/cert"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/clusterinfo"
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // The files in a node's directory.

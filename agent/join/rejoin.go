@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/cert"
 
-	"skiff/internal/apiclient"
+	"skiff/internal/kube/apiclient"
 	"skiff/internal/pki"
 )
 

@@ -14,9 +14,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/informers"
-	"skiff/internal/wallclock"
+	"skiff/internal/host/wallclock"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 const (

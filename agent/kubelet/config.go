@@ -16,7 +16,7 @@ import (
 	"skiff/agent/kubelet/image/provider"
 	"skiff/agent/kubelet/localvolume"
 	"skiff/agent/kubelet/resourcemanager"
-	"skiff/internal/tlsconfig"
+	"skiff/internal/network/tlsconfig"
 )
 
 // DefaultPort is the default port of the node's API.

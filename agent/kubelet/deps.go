@@ -18,7 +18,7 @@ import (
 	"skiff/agent/kubelet/pod"
 	"skiff/agent/kubelet/volume"
 	"skiff/agent/kubelet/volume/csi"
-	"skiff/internal/imageshare"
+	"skiff/internal/protocol/imageshare"
 	"skiff/runtime/cri"
 )
 

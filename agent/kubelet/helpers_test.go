@@ -9,7 +9,7 @@ import (
 
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 )
 
 // watching adds informers to deps. They run until the test ends.

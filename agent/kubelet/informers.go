@@ -10,7 +10,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 )
 
 // services returns all services of a namespace.

@@ -37,8 +37,8 @@ import (
 	"skiff/agent/kubelet/volume/iscsi"
 	"skiff/agent/kubelet/volume/iscsi/initiator"
 	"skiff/agent/kubelet/volume/nfs"
-	"skiff/internal/imageshare"
-	"skiff/internal/memory"
+	"skiff/internal/host/memory"
+	"skiff/internal/protocol/imageshare"
 	"skiff/runtime/cri/instrumented"
 )
 

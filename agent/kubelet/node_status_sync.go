@@ -19,8 +19,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/informers"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/nodeutil"
 )
 
 const (

@@ -23,7 +23,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"skiff/agent/kubelet/pod"
-	"skiff/internal/dirwatch"
+	"skiff/internal/files/dirwatch"
 )
 
 // defaultFileCheckFrequency is the same as upstream's default.

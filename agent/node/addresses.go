@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 )
 
 // Addresses holds a node's addresses. Unless the user configured them, they follow the box's

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"skiff/agent/kubelet/rootdir"
-	"skiff/internal/datadir"
-	"skiff/internal/wellknown"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/wellknown"
 	"skiff/runtime/containerd"
 )
 

@@ -5,7 +5,7 @@ import (
 	"io"
 	"net/netip"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 	"skiff/proxy"
 )
 

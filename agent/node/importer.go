@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"skiff/agent/kubelet"
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 	"skiff/runtime/containerd"
 	"skiff/runtime/containerd/images"
 )

@@ -13,8 +13,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"skiff/agent/kubelet/cgroup"
-	"skiff/internal/informers"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/ingressconfig"
 	"skiff/proxy/ingress"
 	"skiff/proxy/ingress/fence"
 	"skiff/proxy/netpol"

@@ -13,9 +13,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/hostnet"
-	"skiff/internal/informers"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/clusterinfo"
 	"skiff/proxy/overlay"
 	"skiff/runtime/containerd"
 	"skiff/runtime/instance"

@@ -15,8 +15,8 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
-	"skiff/internal/informers"
-	"skiff/internal/networkpolicy"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/networkpolicy"
 	"skiff/proxy/netpol"
 	"skiff/runtime/cri"
 )

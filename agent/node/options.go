@@ -11,9 +11,9 @@ import (
 
 	"skiff/agent/kubelet"
 	"skiff/agent/kubelet/localvolume"
-	"skiff/internal/clusterinfo"
-	"skiff/internal/hostnet"
-	"skiff/internal/tlsconfig"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/network/tlsconfig"
+	"skiff/internal/protocol/clusterinfo"
 	"skiff/proxy"
 )
 

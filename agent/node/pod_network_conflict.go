@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 	"skiff/proxy/overlay"
 	"skiff/runtime/cni"
 	"skiff/runtime/containerd"

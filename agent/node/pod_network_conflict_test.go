@@ -7,7 +7,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"skiff/internal/netnstest"
+	"skiff/internal/host/netnstest"
 	"skiff/runtime/instance"
 )
 

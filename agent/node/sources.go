@@ -10,9 +10,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/informers"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/clusterinfo"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // publishSources keeps ingressconfig.SourcesAnnotation true until ctx ends. The status of a Node has too few addresses for

@@ -25,8 +25,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // server is an API server that can be made unavailable.

@@ -12,7 +12,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 )
 
 var getOptions = metav1.GetOptions{}

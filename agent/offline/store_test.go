@@ -15,7 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 var (

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/yamux"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/tunnelproto"
+	"skiff/internal/protocol/tunnelproto"
 )
 
 // serverID identifies a server by its public key, because it may have several addresses.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"skiff/internal/tunnelproto"
+	"skiff/internal/protocol/tunnelproto"
 )
 
 const (

@@ -1,6 +1,6 @@
 // Package tunnel implements the agent's end of the tunnels between nodes and servers. It keeps a
 // connection to each server open, through which the server reaches the node's API and its pods.
-// Package server/tunnel implements the other end, and internal/tunnelproto the protocol.
+// Package server/cluster/tunnel implements the other end, and internal/protocol/tunnelproto the protocol.
 //
 //	err := tunnel.Run(ctx, tunnel.Config{Servers: member.Servers, Dial: member.Dial, ...})   // until ctx is done
 package tunnel
@@ -18,7 +18,7 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"skiff/internal/tunnelproto"
+	"skiff/internal/protocol/tunnelproto"
 )
 
 // Config configures a node's tunnels.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"skiff/internal/tunnelproto"
+	"skiff/internal/protocol/tunnelproto"
 )
 
 // TestRefusals checks that the error contains the server's response in one line.

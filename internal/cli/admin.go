@@ -17,9 +17,9 @@ import (
 
 	"skiff/internal/cli/install"
 	"skiff/internal/cli/status"
-	"skiff/internal/clusterinfo"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // adminFlags returns the flags of commands that talk to the API server.

@@ -14,11 +14,11 @@ import (
 
 	"skiff/agent"
 	"skiff/agent/node"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/runstate"
 	"skiff/internal/pki"
-	"skiff/internal/runstate"
 	"skiff/internal/upgrade"
-	"skiff/server/join"
+	"skiff/server/cluster/join"
 )
 
 func agentCommand() *cli.Command {

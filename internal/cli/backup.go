@@ -18,9 +18,9 @@ import (
 	"golang.org/x/term"
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/datadir"
-	"skiff/internal/mounts"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/mounts"
 	"skiff/internal/pki"
 	"skiff/internal/printable"
 	"skiff/server/backup"

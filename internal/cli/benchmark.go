@@ -11,7 +11,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"skiff/internal/cli/cis"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 // benchmarkFlags returns the flags of `skiff check --cis`.

@@ -12,7 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"skiff/server/carotation"
+	"skiff/server/cluster/carotation"
 )
 
 func certificateCommand() *cli.Command {

@@ -13,7 +13,7 @@ import (
 	"skiff/agent/kubelet"
 	"skiff/agent/node"
 	"skiff/internal/cli/check"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/version"
 	"skiff/proxy/overlay"
 )

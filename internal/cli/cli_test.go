@@ -10,7 +10,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"skiff/internal/cli"
-	"skiff/runtime/payload"
+	"skiff/internal/programs"
 	"skiff/test/script"
 )
 
@@ -38,7 +38,7 @@ func TestScripts(t *testing.T) {
 			case "root":
 				return os.Geteuid() == 0, nil
 			case "payload":
-				return payload.Available() == nil, nil
+				return programs.Available() == nil, nil
 			}
 			return false, errors.New("unknown condition " + name)
 		},

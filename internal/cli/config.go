@@ -13,7 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"skiff/internal/configfile"
+	"skiff/internal/kube/configfile"
 )
 
 // loadConfig sets flags from the configuration file, unless the command line or the environment has

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/mounts"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/mounts"
 )
 
 // usedPaths returns the directories that a server or an agent writes to, any of which may be on a disk of its own. m may

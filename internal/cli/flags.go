@@ -9,7 +9,7 @@ import (
 	"skiff/internal/cli/install"
 	"skiff/proxy/overlay"
 	"skiff/server"
-	"skiff/server/audit"
+	"skiff/server/auth/audit"
 )
 
 // Names of the flags that code refers to more than once.

@@ -15,9 +15,9 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet"
-	"skiff/internal/datadir"
-	"skiff/internal/helmchart"
+	"skiff/internal/files/datadir"
 	"skiff/internal/printable"
+	"skiff/internal/protocol/helmchart"
 	"skiff/runtime/containerd/bundle"
 	"skiff/runtime/containerd/registry"
 )

@@ -11,8 +11,8 @@ import (
 
 	"skiff/internal/cli/check"
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
 	"skiff/internal/release"
 )
 

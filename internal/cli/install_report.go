@@ -14,9 +14,9 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/runstate"
+	"skiff/internal/host/runstate"
 	"skiff/internal/version"
-	"skiff/server/join"
+	"skiff/server/cluster/join"
 )
 
 // reportInstalled says what runs now, and what to do next.

@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 // serviceSettings returns the settings to write to the service's configuration file: those that the

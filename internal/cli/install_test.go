@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 // installArgs runs f with the context of `skiff install` and these arguments.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"skiff/agent/kubelet/localvolume"
-	"skiff/internal/datadir"
-	"skiff/internal/volumeapi"
+	"skiff/internal/files/datadir"
+	"skiff/internal/protocol/volumeapi"
 	"skiff/runtime/instance"
 	"skiff/server/backup"
 )

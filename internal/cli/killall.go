@@ -6,7 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/agent/node"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/runtime/containerd"
 	"skiff/runtime/instance"
 )

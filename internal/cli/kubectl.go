@@ -15,10 +15,10 @@ import (
 	"github.com/urfave/cli/v2"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"skiff/internal/datadir"
-	"skiff/internal/mounts"
-	"skiff/internal/safepath"
-	"skiff/runtime/payload"
+	"skiff/internal/files/datadir"
+	"skiff/internal/files/safepath"
+	"skiff/internal/host/mounts"
+	"skiff/internal/programs"
 )
 
 func kubectlCommand() *cli.Command {
@@ -66,14 +66,14 @@ func kubectlPath(dataDir string, environ []string) (string, error) {
 			dir = ""
 		}
 	}
-	if dir == "" || !onlyOurs(dir) || payload.CheckExec(dir) != nil {
-		return payload.StageInMemory(payload.Kubectl)
+	if dir == "" || !onlyOurs(dir) || programs.CheckExec(dir) != nil {
+		return programs.StageInMemory(programs.Kubectl)
 	}
-	staged, err := payload.Stage(dir, payload.Kubectl)
+	staged, err := programs.Stage(dir, programs.Kubectl)
 	if err != nil {
-		return payload.StageInMemory(payload.Kubectl)
+		return programs.StageInMemory(programs.Kubectl)
 	}
-	return filepath.Join(staged, payload.Kubectl), nil
+	return filepath.Join(staged, programs.Kubectl), nil
 }
 
 // cacheDir returns the user's cache directory, "" if there is none.

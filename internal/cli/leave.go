@@ -9,8 +9,8 @@ import (
 
 	"skiff/agent"
 	"skiff/agent/join"
-	"skiff/internal/datadir"
-	"skiff/server/membership"
+	"skiff/internal/files/datadir"
+	"skiff/server/cluster/membership"
 )
 
 // leaving takes the server or agent of a data directory out of its cluster, before it is removed.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 // TestLeaveOnce checks that an uninstall that has failed after it has left the cluster can be repeated: by then, the

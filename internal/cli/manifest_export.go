@@ -12,7 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 	"skiff/server/manifests"
 )
 

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 )
 
 func nodeCommand() *cli.Command {

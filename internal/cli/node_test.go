@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 )
 
 // TestWriteServers checks that BEHIND is only shown for servers that answer, and while there is a

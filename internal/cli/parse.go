@@ -16,10 +16,10 @@ import (
 
 	"skiff/agent/kubelet"
 	"skiff/agent/node"
-	"skiff/internal/tlsconfig"
+	"skiff/internal/network/tlsconfig"
 	"skiff/proxy/overlay"
 	"skiff/server"
-	"skiff/server/audit"
+	"skiff/server/auth/audit"
 	"skiff/server/backup"
 	"skiff/server/controllers/loadbalancer"
 )

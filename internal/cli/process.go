@@ -11,8 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/memory"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/memory"
 	"skiff/internal/upgrade"
 	"skiff/internal/version"
 	"skiff/runtime/instance"

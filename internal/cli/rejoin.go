@@ -18,12 +18,12 @@ import (
 
 	"skiff/agent/join"
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/hostnet"
-	"skiff/internal/initsystem"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/host/initsystem"
 	"skiff/internal/pki"
 	"skiff/server"
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 )
 
 func rejoinCommand() *cli.Command {

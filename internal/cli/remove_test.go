@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 func write(t *testing.T, path string) {

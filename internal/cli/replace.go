@@ -13,8 +13,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
 )
 
 const flagNoStart = "no-start"

@@ -14,11 +14,11 @@ import (
 	"golang.org/x/term"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/runstate"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/runstate"
 	"skiff/runtime/instance"
 	"skiff/server"
-	"skiff/server/join"
+	"skiff/server/cluster/join"
 )
 
 // started is when the process started.

@@ -14,8 +14,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/agent/kubelet/localvolume"
-	"skiff/internal/datadir"
-	"skiff/internal/hostnet"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/hostnet"
 	"skiff/internal/pki"
 	"skiff/server/backup"
 	"skiff/server/manifests/folder"

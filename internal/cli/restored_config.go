@@ -12,8 +12,8 @@ import (
 	"go.yaml.in/yaml/v3"
 	sigsyaml "sigs.k8s.io/yaml"
 
-	"skiff/internal/configfile"
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/kube/configfile"
 )
 
 // restoredConfig is the configuration file of another box, adapted to this one.

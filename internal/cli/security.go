@@ -6,8 +6,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/server"
-	"skiff/server/authn"
-	"skiff/server/authn/oidc"
+	"skiff/server/auth/authn"
+	"skiff/server/auth/authn/oidc"
 	"skiff/server/registry/builtin"
 )
 

@@ -11,11 +11,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/upgrade"
 	"skiff/proxy/overlay"
 	"skiff/server"
-	"skiff/server/authz"
+	"skiff/server/auth/authz"
 	"skiff/server/controllers/ingress"
 	"skiff/server/controllers/ingress/certificates"
 	"skiff/server/encryption"

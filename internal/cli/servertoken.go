@@ -10,8 +10,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/internal/pki"
-	"skiff/server/join"
-	"skiff/server/membership"
+	"skiff/server/cluster/join"
+	"skiff/server/cluster/membership"
 )
 
 // newServerToken makes the server create a token like t. Tokens for servers are not Secrets; only

@@ -17,7 +17,7 @@ import (
 	"skiff/agent/join"
 	"skiff/internal/cli/check"
 	"skiff/internal/cli/status"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 func statusCommand() *cli.Command {

@@ -16,11 +16,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"skiff/internal/atomicfile"
 	"skiff/internal/cli/check"
 	"skiff/internal/cli/status"
 	"skiff/internal/cli/support"
-	"skiff/internal/datadir"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/datadir"
 	"skiff/runtime/instance"
 	"skiff/server/backup"
 )

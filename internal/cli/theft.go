@@ -14,11 +14,11 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/server/backup"
-	"skiff/server/carotation"
+	"skiff/server/cluster/carotation"
+	"skiff/server/cluster/membership"
 	"skiff/server/encryption"
-	"skiff/server/membership"
 )
 
 func replaceAllCommand() *cli.Command {

@@ -15,11 +15,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/datadir"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/files/datadir"
+	"skiff/internal/protocol/ingressconfig"
 	"skiff/server"
+	"skiff/server/cluster/join"
 	"skiff/server/controllers/ingress/certificates"
-	"skiff/server/join"
 )
 
 // theftReport is what `skiff certificate replace-all` tells the user.

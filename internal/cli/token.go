@@ -17,7 +17,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/internal/pki"
-	"skiff/server/join"
+	"skiff/server/cluster/join"
 )
 
 const roles = join.RoleAgent + " or " + join.RoleServer

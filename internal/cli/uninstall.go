@@ -13,9 +13,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"skiff/internal/datadir"
-	"skiff/internal/hostnet"
-	"skiff/internal/mounts"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/host/mounts"
 	"skiff/proxy"
 	"skiff/proxy/overlay"
 	"skiff/runtime/instance"

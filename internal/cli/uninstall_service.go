@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
 )
 
 // installed is what `skiff install` has made for a data directory; nil if it has made nothing.

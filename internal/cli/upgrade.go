@@ -18,9 +18,9 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"skiff/internal/cli/status"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/runstate"
 	"skiff/internal/release"
-	"skiff/internal/runstate"
 	member "skiff/internal/upgrade"
 	"skiff/server/controllers/upgrade"
 )

@@ -12,8 +12,8 @@ import (
 	apimachineryversion "k8s.io/apimachinery/pkg/version"
 	"sigs.k8s.io/yaml"
 
+	"skiff/internal/programs"
 	"skiff/internal/version"
-	"skiff/runtime/payload"
 )
 
 func versionCommand() *cli.Command {
@@ -51,10 +51,10 @@ func readVersions() (versions, error) {
 	v := versions{Skiff: version.Skiff, Kubernetes: version.Info(), Programs: []program{}}
 	// The library appends "+unknown" to its version.
 	v.Containerd, _, _ = strings.Cut(semantic(containerdversion.Version), "+")
-	if payload.Available() != nil {
+	if programs.Available() != nil {
 		return v, nil
 	}
-	entries, err := payload.Entries()
+	entries, err := programs.Entries()
 	if err != nil {
 		return v, fmt.Errorf("version: %w", err)
 	}
@@ -114,7 +114,7 @@ func (v versions) write(w io.Writer) error {
 		}
 	}
 	if len(v.Programs) == 0 {
-		row("runc, kubectl", "not embedded: "+payload.ErrMissing.Error())
+		row("runc, kubectl", "not embedded: "+programs.ErrMissing.Error())
 	}
 	return table.Flush()
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 	"skiff/server/volumeadmin"
 )
 

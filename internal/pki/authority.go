@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // Epoch is the earliest plausible time. If the clock is behind it, certificates are issued as of

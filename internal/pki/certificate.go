@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // Certificate is a certificate that is renewed automatically. It is safe for concurrent use.

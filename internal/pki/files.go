@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // writeIfChanged writes path only if its content or mode differs. This reduces the wear of flash

@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"os"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // replacingFile stores the files of ReplaceShared until all of them are written, because a key

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // authorities are the names of all CAs, in the order in which their files are written. A key is

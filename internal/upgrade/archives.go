@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/mounts"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/host/mounts"
 	"skiff/internal/release"
 )
 

@@ -16,8 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/datadir"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/datadir"
 	"skiff/internal/release"
 )
 

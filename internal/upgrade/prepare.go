@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/release"
 	"skiff/internal/version"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // RecordFile is the file in the data directory that has the progress of the member's upgrade.

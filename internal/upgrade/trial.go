@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/datadir"
-	"skiff/internal/runstate"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/runstate"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 	utilversion "k8s.io/apimachinery/pkg/util/version"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/release"
 	"skiff/internal/release/releasetest"
 	"skiff/internal/version"

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"skiff/internal/conntrack"
+	"skiff/internal/host/conntrack"
 	"skiff/proxy/service"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 
-	"skiff/internal/conntrack"
-	"skiff/internal/netnstest"
+	"skiff/internal/host/conntrack"
+	"skiff/internal/host/netnstest"
 	"skiff/proxy/service"
 )
 

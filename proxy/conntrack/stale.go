@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"skiff/internal/conntrack"
+	"skiff/internal/host/conntrack"
 	"skiff/proxy/service"
 )
 

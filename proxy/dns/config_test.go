@@ -16,8 +16,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 var itself = []netip.Addr{netip.MustParseAddr("10.43.0.10")}

@@ -23,7 +23,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/client-go/kubernetes/scheme"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 )
 
 var update = flag.Bool("update", false, "rewrite the expected answers in testdata")

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 
 	"github.com/miekg/dns"
 	"golang.org/x/sync/errgroup"

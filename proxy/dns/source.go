@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 )
 
 // Source provides the objects of the cluster's zone.

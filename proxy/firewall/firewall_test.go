@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skiff/internal/netnstest"
+	"skiff/internal/host/netnstest"
 )
 
 var pods = Config{PodCIDRs: []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16"), netip.MustParsePrefix("fd42::/48")}, Ports: []uint16{6443}}

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 
 	"k8s.io/apimachinery/pkg/types"
 )

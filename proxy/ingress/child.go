@@ -16,8 +16,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/confine"
-	"skiff/internal/memory"
+	"skiff/internal/host/confine"
+	"skiff/internal/host/memory"
 )
 
 // ProcessName is the first argument of the proxy's process. An executable that runs a Proxy must call Main if it gets that.

@@ -16,7 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/userlimit"
+	"skiff/internal/host/userlimit"
 )
 
 // obey follows the commands of one Skiff after the other. It returns if the first one leaves without a commit, because no other

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // identifyClient sets the client's address and scheme. Behind trusted proxies, the client is the last address in X-Forwarded-For

@@ -12,7 +12,7 @@ import (
 	"os"
 	"strings"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 var errNoEndpoints = errors.New("no endpoints")

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/connlimit"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/network/connlimit"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // exchange is a request and its response.

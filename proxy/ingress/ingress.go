@@ -23,8 +23,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/informers"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // Config configures a Proxy.

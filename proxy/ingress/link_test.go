@@ -16,8 +16,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/ingressconfig"
 	"skiff/internal/metric"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // impostor returns the two ends of a connection: Skiff's, and that of a process that an attacker has taken over.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 )
 
 // Limits for clients.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/ingressconfig"
 	"skiff/internal/order"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // route is a compiled route.

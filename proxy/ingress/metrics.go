@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"skiff/internal/ingressconfig"
 	"skiff/internal/metric"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 var (

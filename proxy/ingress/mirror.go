@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"time"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 const (

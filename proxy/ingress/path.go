@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // normalize returns the decoded path without dot segments and repeated slashes, so that no spelling gets around the

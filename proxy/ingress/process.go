@@ -19,8 +19,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/confine"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/host/confine"
 )
 
 // The files in the directory of a process. It can only write to the output, and only through its descriptor.

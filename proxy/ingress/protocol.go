@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"skiff/internal/ingressconfig"
 	"skiff/internal/metric"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // command is a message from Skiff to the proxy's process. It has one field. Only processes of the same executable get any.

@@ -7,7 +7,7 @@ import (
 	"net/http/httptrace"
 	"sync"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 )
 
 // usualResponseHead is the length of a response's head that a request's slot has room for, in bytes.

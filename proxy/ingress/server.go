@@ -9,7 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 )
 
 // server handles the clients, in the proxy's process. Of its Config, it only has the logger.

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"sync"
 
-	"skiff/internal/connlimit"
-	"skiff/internal/memory"
+	"skiff/internal/host/memory"
+	"skiff/internal/network/connlimit"
 )
 
 // capacity returns the number of connections, and that of requests, that the box has memory for. Each takes up to about 64 KiB.

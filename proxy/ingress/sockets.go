@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/confine"
+	"skiff/internal/host/confine"
 )
 
 // openPort returns a socket that listens on a port of all addresses. It belongs to the group of the proxy's process, because that

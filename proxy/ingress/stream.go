@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 )
 
 // peekServerName returns the name in a TLS ClientHello, "" if there is none, and a connection that can be read from the beginning.

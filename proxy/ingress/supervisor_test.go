@@ -24,9 +24,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	cachetesting "k8s.io/client-go/tools/cache/testing"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/confine"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/host/confine"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 func TestMain(m *testing.M) {

@@ -11,8 +11,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/grant"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/grant"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // part is a compiled Secret of the configuration.

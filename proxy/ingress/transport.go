@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"skiff/internal/connlimit"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/network/connlimit"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 const (

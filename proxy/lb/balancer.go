@@ -20,9 +20,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/grant"
-	"skiff/internal/informers"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/grant"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/nodeutil"
 	"skiff/proxy/service"
 )
 

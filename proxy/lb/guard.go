@@ -11,7 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 )
 
 // The guard is an nftables table per address family, which only exists while there are pool addresses. It

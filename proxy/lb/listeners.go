@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 	"skiff/proxy/service"
 )
 

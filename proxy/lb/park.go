@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 )
 
 // parkSeconds is enough for a restart or an upgrade. It also limits how long the box would answer beside

@@ -10,7 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/netnstest"
+	"skiff/internal/host/netnstest"
 	"skiff/proxy/service"
 )
 

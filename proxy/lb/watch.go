@@ -9,9 +9,9 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/grant"
-	"skiff/internal/informers"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/grant"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/nodeutil"
 	"skiff/proxy/service"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"skiff/internal/networkpolicy"
+	"skiff/internal/protocol/networkpolicy"
 )
 
 // Sandbox is the network namespace of a pod.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"skiff/internal/networkpolicy"
+	"skiff/internal/protocol/networkpolicy"
 	"skiff/proxy/netpol/classifier"
 	"skiff/proxy/nft"
 )

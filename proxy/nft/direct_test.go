@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 	"skiff/proxy/service"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
 
-	"skiff/internal/netnstest"
-	"skiff/internal/networkpolicy"
+	"skiff/internal/host/netnstest"
+	"skiff/internal/protocol/networkpolicy"
 	"skiff/proxy/netpol/classifier"
 )
 

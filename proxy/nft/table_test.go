@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/netnstest"
+	"skiff/internal/host/netnstest"
 	"skiff/proxy/service"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/containernetworking/plugins/pkg/ns"
 	"github.com/vishvananda/netlink"
 
-	"skiff/internal/hostnet"
-	"skiff/internal/netnstest"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/host/netnstest"
 )
 
 // TestFamiliesPass sends full-sized packets of both families between two nodes, in each mode, over each

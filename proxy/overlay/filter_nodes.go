@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // Node objects determine where this box sends packets, and nodes can write a part of their own

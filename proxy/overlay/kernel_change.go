@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 )
 
 // Add implements Kernel.

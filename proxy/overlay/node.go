@@ -8,7 +8,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // KeyAnnotation is the annotation with a node's public WireGuard key.

@@ -17,8 +17,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/flowcontrol"
 
-	"skiff/internal/hostnet"
-	"skiff/internal/informers"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/kube/informers"
 )
 
 // Config configures an Overlay.

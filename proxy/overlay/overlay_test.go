@@ -19,9 +19,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	fakeclient "k8s.io/client-go/kubernetes/fake"
 
-	"skiff/internal/hostnet"
-	"skiff/internal/informers"
-	"skiff/internal/netnstest"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/host/netnstest"
+	"skiff/internal/kube/informers"
 )
 
 func object(name, address, block string) *corev1.Node {

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 )
 
 // VNI and Port identify the vxlan network.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"skiff/internal/netnstest"
+	"skiff/internal/host/netnstest"
 )
 
 // TestConnectionsStay checks that connections between pods on different nodes survive changes of

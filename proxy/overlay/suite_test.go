@@ -14,8 +14,8 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 	"github.com/vishvananda/netlink"
 
-	"skiff/internal/hostnet"
-	"skiff/internal/netnstest"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/host/netnstest"
 )
 
 var update = flag.Bool("update", false, "rewrite the expected states in testdata")

@@ -19,8 +19,8 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/hostnet"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/host/hostnet"
 )
 
 const (

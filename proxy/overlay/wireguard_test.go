@@ -15,7 +15,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 	fakeclient "k8s.io/client-go/kubernetes/fake"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 )
 
 // fakeDevice is a fake of the kernel's WireGuard devices.

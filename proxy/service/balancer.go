@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"skiff/internal/grant"
+	"skiff/internal/kube/grant"
 )
 
 // Source is where Skiff's own load balancer takes a Service's addresses from. It is the type of a

@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // Node describes the node for which services are compiled.

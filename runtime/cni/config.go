@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 	"skiff/runtime/cni/hostport"
 	"skiff/runtime/cni/ipam"
 	"skiff/runtime/instance"

@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/plugin/registry"
 	"github.com/containerd/ttrpc"
 
-	"skiff/internal/userlimit"
+	"skiff/internal/host/userlimit"
 )
 
 // shimServer is the server to which shims send their events. Unlike containerd's, it survives errors

@@ -18,7 +18,7 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/podfile"
+	"skiff/internal/files/podfile"
 )
 
 // containerd opens files of an image before it checks their types: /etc/passwd and /etc/group with their parents

@@ -31,7 +31,7 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // This file contains everything that the package relies on but containerd does not guarantee: the

@@ -133,7 +133,7 @@ var Assumptions = []struct {
 }
 
 // TestSource checks that texts from containerd's source, on which this package and the shim in
-// runtime/payload rely, still exist. If one is missing, look for its replacement.
+// internal/programs rely, still exist. If one is missing, look for its replacement.
 func TestSource(t *testing.T) {
 	const containerd = "github.com/containerd/containerd/v2"
 	texts := map[string][]string{
@@ -145,7 +145,7 @@ func TestSource(t *testing.T) {
 		"pkg/archive/compression/compression.go": {disablePigz, disableIgzip},
 		// With this message, CRI exits the process; see routeLogs.
 		"plugins/cri/cri.go": {`Fatal("Failed to run CRI service")`},
-		// See runtime/payload/shim.
+		// See runtime/shim.
 		"pkg/oom/v1/v1.go": {`Error("cgroups: epoll wait")`},
 	}
 	for file, wanted := range texts {

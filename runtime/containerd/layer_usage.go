@@ -7,7 +7,7 @@ import (
 
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 // measureLayer replaces the usage of a container's writable layer, which can be a minute old, with the present one. A

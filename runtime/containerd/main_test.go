@@ -12,12 +12,12 @@ import (
 
 	"github.com/containernetworking/plugins/pkg/ns"
 
-	"skiff/internal/netnstest"
-	"skiff/internal/ociruntime"
+	"skiff/internal/host/netnstest"
+	"skiff/internal/host/ociruntime"
+	"skiff/internal/programs"
 	"skiff/runtime/cni"
 	"skiff/runtime/containerd"
 	"skiff/runtime/instance"
-	"skiff/runtime/payload"
 )
 
 // A process can start only one daemon. Each step of a test that needs a daemon therefore runs in
@@ -44,7 +44,7 @@ func newBox(t testing.TB) *box {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to run containers")
 	}
-	if err := payload.Available(); err != nil {
+	if err := programs.Available(); err != nil {
 		t.Skip("needs the payload: run scripts/payload")
 	}
 	if _, err := os.Stat(busyboxPath); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/rmtree"
+	"skiff/internal/files/rmtree"
 )
 
 // If a daemon is killed while it creates sandboxes, it leaves shims with incomplete bundles and

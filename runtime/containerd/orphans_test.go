@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
+	"skiff/internal/programs"
 	"skiff/runtime/containerd"
-	"skiff/runtime/payload"
 )
 
 func init() {
@@ -138,8 +138,8 @@ ADD/*doomed*) %[1]s; exit 1 ;;
 DEL/*doomed*) exit 1 ;;
 esac
 exec %[1]s
-`, filepath.Join(conf.CNIBinDirs[0], payload.CNI))
-	if err := os.WriteFile(filepath.Join(dir, payload.CNI), []byte(script), 0o755); err != nil {
+`, filepath.Join(conf.CNIBinDirs[0], programs.CNI))
+	if err := os.WriteFile(filepath.Join(dir, programs.CNI), []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	conf.CNIBinDirs = []string{dir}

@@ -17,8 +17,8 @@ import (
 	"github.com/containerd/plugin/registry"
 	"github.com/moby/sys/userns"
 
-	"skiff/internal/diskusage"
-	"skiff/internal/rmtree"
+	"skiff/internal/files/diskusage"
+	"skiff/internal/files/rmtree"
 )
 
 // overlaySnapshotter is containerd's snapshotter, except for the methods that go through a container's

@@ -8,26 +8,26 @@ import (
 	"path/filepath"
 	"slices"
 
+	"skiff/internal/programs"
 	"skiff/runtime/cni"
 	"skiff/runtime/containerd/registry"
 	"skiff/runtime/instance"
-	"skiff/runtime/payload"
 )
 
 // Prepare extracts the embedded executables to the data directory and returns the daemon's
 // configuration. It removes executables of earlier versions that are no longer in use.
 func Prepare(dataDir string, log *slog.Logger) (Config, error) {
 	binDir := filepath.Join(dataDir, "bin")
-	dir, err := payload.Stage(binDir, payload.Runc, payload.Monitor, payload.Shim, payload.CNI)
+	dir, err := programs.Stage(binDir, programs.Runc, programs.Monitor, programs.Shim, programs.CNI)
 	if err != nil {
 		return Config{}, fmt.Errorf("extract the embedded executables: %w", err)
 	}
-	pause, err := payload.PauseImage()
+	pause, err := programs.PauseImage()
 	if err != nil {
 		return Config{}, err
 	}
 	layout := LayoutFor(dataDir)
-	if err := payload.Prune(binDir, dir, layout.InUse); err != nil {
+	if err := programs.Prune(binDir, dir, layout.InUse); err != nil {
 		log.Warn("cannot remove the executables of an earlier version", "dir", binDir, "err", err)
 	}
 	runtimes := slices.DeleteFunc(findRuntimes(append(filepath.SplitList(os.Getenv("PATH")), programDirs...)), func(r InstalledRuntime) bool {
@@ -40,9 +40,9 @@ func Prepare(dataDir string, log *slog.Logger) (Config, error) {
 	})
 	return Config{
 		Layout:     layout,
-		Runc:       filepath.Join(dir, payload.Runc),
-		Monitor:    filepath.Join(dir, payload.Monitor),
-		Shim:       filepath.Join(dir, payload.Shim),
+		Runc:       filepath.Join(dir, programs.Runc),
+		Monitor:    filepath.Join(dir, programs.Monitor),
+		Shim:       filepath.Join(dir, programs.Shim),
 		Pause:      PauseImage{Name: pause.Name, Digest: pause.Digest, Archive: pause.Archive},
 		Runtimes:   runtimes,
 		CNIBinDirs: []string{dir, "/opt/cni/bin"},
@@ -72,8 +72,8 @@ func PurgeOf(dataDir, from string, in instance.Instance) PurgeConfig {
 	if _, err := os.Stat(c.SandboxDir("")); err != nil {
 		return c // the directory may be missing, or somebody else's
 	}
-	if dir, err := payload.Stage(filepath.Join(dataDir, "bin"), payload.Runc); err == nil {
-		c.Runc = filepath.Join(dir, payload.Runc)
+	if dir, err := programs.Stage(filepath.Join(dataDir, "bin"), programs.Runc); err == nil {
+		c.Runc = filepath.Join(dir, programs.Runc)
 	}
 	return c
 }

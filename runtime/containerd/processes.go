@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"skiff/internal/process"
-	"skiff/runtime/payload"
+	"skiff/internal/host/process"
+	"skiff/internal/programs"
 )
 
 // shims returns the PIDs of the shims of the daemon at address.
@@ -26,7 +26,7 @@ func shims(address string) ([]int, error) {
 func (l Layout) monitors() ([]int, error) {
 	return findProcesses(func(cmdline []byte) bool {
 		args := strings.Split(string(cmdline), "\x00")
-		return len(args) > 1 && filepath.Base(args[0]) == payload.Monitor && strings.HasPrefix(args[1], l.monitoredBundles()+"/")
+		return len(args) > 1 && filepath.Base(args[0]) == programs.Monitor && strings.HasPrefix(args[1], l.monitoredBundles()+"/")
 	})
 }
 

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/mounts"
-	"skiff/internal/rmtree"
+	"skiff/internal/files/rmtree"
+	"skiff/internal/host/mounts"
 	"skiff/runtime/cni"
 )
 

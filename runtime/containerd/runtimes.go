@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"skiff/internal/ociruntime"
-	"skiff/internal/safepath"
+	"skiff/internal/files/safepath"
+	"skiff/internal/host/ociruntime"
 )
 
 // programDirs are directories in which installers put runtimes, in addition to those in PATH.

@@ -17,8 +17,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/apiclient"
-	"skiff/internal/imageshare"
+	"skiff/internal/kube/apiclient"
+	"skiff/internal/protocol/imageshare"
 	"skiff/runtime/containerd"
 )
 

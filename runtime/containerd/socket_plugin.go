@@ -17,7 +17,7 @@ import (
 	"github.com/containerd/plugin/registry"
 	"google.golang.org/grpc"
 
-	"skiff/internal/userlimit"
+	"skiff/internal/host/userlimit"
 )
 
 // socketServer serves containerd's API and CRI to other programs on the box.

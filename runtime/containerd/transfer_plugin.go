@@ -18,7 +18,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/imageshare"
+	"skiff/internal/protocol/imageshare"
 	"skiff/runtime/containerd/registry"
 )
 

@@ -1,7 +1,7 @@
 // Package monitor runs the processes of containers so that they outlive skiff, and finds them again
 // after a restart, with their exit codes.
 //
-// Each process has a monitor, a small C program (runtime/payload/monitor) that runs the OCI runtime
+// Each process has a monitor, a small C program (runtime/monitor) that runs the OCI runtime
 // and then is the process's parent (docs/adr/0033-a-monitor-per-container.md):
 //
 //	skiff ◄── socket ──► standby monitor

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	defer os.RemoveAll(dir)
 	if _, err := exec.LookPath("gcc"); err == nil {
 		executable = filepath.Join(dir, "monitor")
-		if out, err := exec.Command("gcc", "-o", executable, "../payload/monitor/monitor.c").CombinedOutput(); err != nil {
+		if out, err := exec.Command("gcc", "-o", executable, "monitor.c").CombinedOutput(); err != nil {
 			panic(string(out))
 		}
 	}

@@ -3,7 +3,7 @@ package framework
 import (
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
 )
 
 // HasClaims reports whether the pod uses PersistentVolumeClaims.

@@ -8,7 +8,7 @@ import (
 	storagelisters "k8s.io/client-go/listers/storage/v1"
 	"k8s.io/component-helpers/storage/volume"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 )
 
 // CSI provides the kinds that describe CSI drivers. Their informers start with the first pod that needs

@@ -4,7 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 )
 
 // Resource is an amount of node resources. Memory and storage are in bytes.

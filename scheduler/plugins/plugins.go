@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/scheduler/framework"
 	"skiff/scheduler/plugins/defaultbinder"
 	"skiff/scheduler/plugins/defaultpreemption"

@@ -52,7 +52,7 @@ type release struct {
 var published = regexp.MustCompile(`^v\d+\.\d+\.\d+(-(alpha|beta|rc)\.\d+)?$`)
 
 func main() {
-	r := release{scripts: "scripts", dist: "dist", payload: "runtime/payload/files", dashboard: "server/dashboard/files", example: "bin/example", installed: dpkgInstalled}
+	r := release{scripts: "scripts", dist: "dist", payload: "internal/programs/files", dashboard: "server/dashboard/files", example: "bin/example", installed: dpkgInstalled}
 	date := flag.String("date", "", "time of the commit, RFC 3339")
 	archs := flag.String("archs", runtime.GOARCH, "architectures, separated by spaces")
 	key := flag.String("key", "", "minisign's private key; without one, a throw-away key is made")

@@ -13,7 +13,7 @@ import (
 
 	"k8s.io/apiserver/pkg/authentication/user"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 )
 
 // handshakeTimeout bounds a TLS handshake.

@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 )
 
 // TestMaxClientConns checks that clients without a certificate cannot use all files that the process

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/streaming/pkg/httpstream"
 
-	"skiff/server/discovery"
+	"skiff/server/api/discovery"
 )
 
 // Aggregator knows the API group versions that other servers serve. Its methods wait until it knows

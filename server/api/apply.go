@@ -15,9 +15,9 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
-	"skiff/server/fieldmanager"
+	"skiff/server/api/fieldmanager"
+	"skiff/server/api/weight"
 	"skiff/server/registry"
-	"skiff/server/weight"
 )
 
 // configuration is the body of a server-side apply.

@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	auditinternal "k8s.io/apiserver/pkg/apis/audit"
 
-	"skiff/server/audit"
+	"skiff/server/auth/audit"
 )
 
 // audit begins the call's audit record. It runs right after authentication, so that calls that are

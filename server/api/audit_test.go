@@ -16,7 +16,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 
 	"skiff/server/api"
-	"skiff/server/audit"
+	"skiff/server/auth/audit"
 )
 
 // audited returns a server with an audit log, and a function that closes the log and returns its

@@ -28,9 +28,9 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/apiclient"
+	"skiff/internal/kube/apiclient"
 	"skiff/server/api"
-	"skiff/server/audit"
+	"skiff/server/auth/audit"
 	"skiff/server/registry/builtin"
 	"skiff/store"
 	"skiff/store/cluster"

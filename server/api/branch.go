@@ -8,7 +8,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apiserver/pkg/authentication/user"
 
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 	"skiff/store"
 )
 

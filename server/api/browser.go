@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/authentication/user"
 
-	"skiff/internal/crosssite"
+	"skiff/internal/network/crosssite"
 )
 
 // The dashboard shares its origin with whatever pods, services, nodes and aggregated API servers answer

@@ -6,7 +6,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 	"skiff/server/registry"
 )
 

@@ -16,7 +16,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/apiclient"
+	"skiff/internal/kube/apiclient"
 	"skiff/server/api"
 	"skiff/store/mvcc"
 )

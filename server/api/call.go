@@ -21,10 +21,10 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/warning"
 
-	"skiff/internal/imageshare"
-	"skiff/internal/networkpolicy"
-	"skiff/server/audit"
-	"skiff/server/flowcontrol"
+	"skiff/internal/protocol/imageshare"
+	"skiff/internal/protocol/networkpolicy"
+	"skiff/server/api/flowcontrol"
+	"skiff/server/auth/audit"
 	"skiff/server/registry"
 )
 

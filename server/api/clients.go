@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 )
 
 // Disconnect closes the connections of a user whose client certificate is revoked, with all

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
 	"skiff/server/admission"
-	"skiff/server/audit"
+	"skiff/server/auth/audit"
 	"skiff/server/registry"
 	"skiff/store"
 )

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"skiff/server/discovery"
+	"skiff/server/api/discovery"
 )
 
 // Installer installs the resources that are defined at run time. The server calls it before it

@@ -16,9 +16,9 @@ import (
 	kjson "sigs.k8s.io/json"
 	"sigs.k8s.io/yaml"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
+	"skiff/server/api/weight"
 	"skiff/server/registry"
-	"skiff/server/weight"
 )
 
 // fieldValidation is the value of the query parameter fieldValidation. It defines how unknown and

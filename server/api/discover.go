@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"skiff/server/discovery"
+	"skiff/server/api/discovery"
 )
 
 // discovery writes a discovery document.

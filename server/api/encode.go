@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/yaml"
 
+	"skiff/server/api/transcode"
 	"skiff/server/registry"
-	"skiff/server/transcode"
 )
 
 // stored is an object to be sent: in its stored encoding, decoded, or both.

@@ -8,8 +8,8 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/server/api/transcode"
 	"skiff/server/registry"
-	"skiff/server/transcode"
 )
 
 // respondList writes a list one object at a time, to avoid decoding the whole list at once.

@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
-	"skiff/internal/apiclient"
+	"skiff/internal/kube/apiclient"
 	"skiff/server/api"
 	"skiff/server/registry"
 	"skiff/store"

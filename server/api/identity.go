@@ -18,8 +18,8 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/endpoints/request"
 
-	"skiff/internal/identity"
-	"skiff/server/audit"
+	"skiff/internal/kube/identity"
+	"skiff/server/auth/audit"
 )
 
 // authenticate sets the request's user. In-process requests have it in their context. For others

@@ -11,8 +11,8 @@ import (
 	flowcontrolv1 "k8s.io/api/flowcontrol/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"skiff/internal/identity"
-	"skiff/server/flowcontrol"
+	"skiff/internal/kube/identity"
+	"skiff/server/api/flowcontrol"
 )
 
 func isRead(verb string) bool { return verb == "get" || verb == "list" || verb == "watch" }

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/managedfields"
 	"sigs.k8s.io/structured-merge-diff/v6/fieldpath"
 
-	"skiff/server/fieldmanager"
+	"skiff/server/api/fieldmanager"
 	"skiff/server/registry"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 )
 
 const (

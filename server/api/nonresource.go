@@ -5,7 +5,7 @@ import (
 	"net/http/pprof"
 
 	"skiff/internal/version"
-	"skiff/server/discovery"
+	"skiff/server/api/discovery"
 )
 
 // nonResourcePaths returns the handlers of all paths outside the API's resources, except discovery.

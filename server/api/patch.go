@@ -22,9 +22,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	kjson "sigs.k8s.io/json"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 	"skiff/server/admission"
-	"skiff/server/fieldmanager"
+	"skiff/server/api/fieldmanager"
 	"skiff/server/registry"
 )
 

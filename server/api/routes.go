@@ -14,9 +14,9 @@ import (
 	"k8s.io/apiserver/pkg/audit"
 
 	"skiff/server/admission"
+	"skiff/server/api/transcode"
+	"skiff/server/api/typeconverter"
 	"skiff/server/registry"
-	"skiff/server/transcode"
-	"skiff/server/typeconverter"
 )
 
 // endpoint is one version of a resource.

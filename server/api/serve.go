@@ -14,8 +14,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apiserver/pkg/authentication/user"
 
-	"skiff/internal/connlimit"
-	"skiff/internal/linger"
+	"skiff/internal/network/connlimit"
+	"skiff/internal/network/linger"
 )
 
 const (

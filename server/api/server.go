@@ -9,8 +9,8 @@ import (
 	"golang.org/x/time/rate"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"skiff/internal/connlimit"
-	"skiff/server/flowcontrol"
+	"skiff/internal/network/connlimit"
+	"skiff/server/api/flowcontrol"
 	"skiff/server/registry"
 )
 

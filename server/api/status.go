@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
 	"skiff/server/registry"
 )
 

@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"skiff/server/admission"
+	"skiff/server/api/typeconverter"
 	"skiff/server/registry"
-	"skiff/server/typeconverter"
 )
 
 // createSub handles POST to a subresource such as binding, eviction or token.

@@ -11,9 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/managedfields"
 
 	"skiff/server/admission"
-	"skiff/server/fieldmanager"
+	"skiff/server/api/fieldmanager"
+	"skiff/server/api/typeconverter"
 	"skiff/server/registry"
-	"skiff/server/typeconverter"
 )
 
 // versions converts a request's object between the versions of its resource. It implements

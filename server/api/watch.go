@@ -13,11 +13,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 
-	"skiff/internal/seconds"
-	"skiff/server/audit"
-	"skiff/server/flowcontrol"
+	"skiff/internal/kube/seconds"
+	"skiff/server/api/flowcontrol"
+	"skiff/server/api/websocket"
+	"skiff/server/auth/audit"
 	"skiff/server/registry"
-	"skiff/server/websocket"
 )
 
 // watchTimeout is the minimum duration of a watch if the client sets no timeout. The maximum is

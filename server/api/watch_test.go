@@ -19,8 +19,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/apiclient"
-	"skiff/internal/informers"
+	"skiff/internal/kube/apiclient"
+	"skiff/internal/kube/informers"
 	"skiff/server/api"
 	"skiff/store/mvcc"
 )

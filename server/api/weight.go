@@ -9,8 +9,8 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 
 	"skiff/server/admission"
+	"skiff/server/api/weight"
 	"skiff/server/registry"
-	"skiff/server/weight"
 )
 
 const (

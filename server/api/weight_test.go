@@ -16,8 +16,8 @@ import (
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/apiclient"
-	own "skiff/internal/identity"
+	"skiff/internal/kube/apiclient"
+	own "skiff/internal/kube/identity"
 	"skiff/server/admission"
 	"skiff/server/api"
 	"skiff/server/registry"

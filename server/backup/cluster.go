@@ -19,9 +19,9 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
-	"skiff/server/adminapi"
+	"skiff/server/api/adminapi"
 )
 
 // files are the files and directories of the data directory that backups include: what users have

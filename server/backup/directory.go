@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/mounts"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/host/mounts"
 )
 
 // directory stores archives in a directory, which is created with the first archive.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
 )
 

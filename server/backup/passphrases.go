@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/datadir"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
 )
 

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/datadir"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
 	"skiff/store"
 	"skiff/store/cluster"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 // TestRestoredConfigIsRecorded checks that what a restore creates outside of the data directory is removed

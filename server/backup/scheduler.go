@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"skiff/internal/wallclock"
+	"skiff/internal/host/wallclock"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/clock"

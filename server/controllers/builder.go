@@ -8,7 +8,7 @@ import (
 	accounts "k8s.io/apiserver/pkg/authentication/serviceaccount"
 	"k8s.io/client-go/tools/record"
 
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
 	"skiff/proxy/service"
 	"skiff/server/controllers/apiserviceavailability"
 	"skiff/server/controllers/apiserviceregistration"
@@ -22,12 +22,12 @@ import (
 	"skiff/server/controllers/persistentvolumeattachdetach"
 	"skiff/server/controllers/persistentvolumebinder"
 	"skiff/server/controllers/podautoscaler"
+	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/serviceaccount"
 	"skiff/server/controllers/serviceaccounttoken"
 	"skiff/server/controllers/serviceaddresswarning"
 	"skiff/server/controllers/servicecidr"
 	"skiff/server/controllers/upgrade"
-	"skiff/server/reconcile"
 )
 
 // builder collects the controllers of the table.

@@ -18,9 +18,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/identity"
-	"skiff/internal/informers"
-	"skiff/internal/volumeapi"
+	"skiff/internal/kube/identity"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/volumeapi"
 	"skiff/server/controllers/apiserviceavailability"
 	"skiff/server/controllers/apiserviceregistration"
 	"skiff/server/controllers/clusterauthenticationtrust"
@@ -54,6 +54,9 @@ import (
 	"skiff/server/controllers/podgc"
 	"skiff/server/controllers/pvcprotection"
 	"skiff/server/controllers/pvprotection"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/apiservices"
+	"skiff/server/controllers/reconcile/events"
 	"skiff/server/controllers/replicaset"
 	"skiff/server/controllers/resourcequota"
 	"skiff/server/controllers/rootcacertpublisher"
@@ -67,9 +70,6 @@ import (
 	"skiff/server/controllers/upgrade"
 	"skiff/server/controllers/vacprotection"
 	"skiff/server/controllers/validatingadmissionpolicystatus"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/apiservices"
-	"skiff/server/reconcile/events"
 )
 
 // Deps contains the dependencies and settings of the controllers.
@@ -158,7 +158,7 @@ type Aggregation struct {
 }
 
 // table has all controllers in start order, each with the user that it acts as. That is upstream's for the same work,
-// because policies and webhooks know these names. The roles are in server/authz/bootstrap.
+// because policies and webhooks know these names. The roles are in server/auth/authz/bootstrap.
 var table = []struct {
 	user  *identity.User
 	build func(*builder)

@@ -10,16 +10,16 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 	"skiff/server/controllers"
 	clusterinfocontroller "skiff/server/controllers/clusterinfopublisher"
 	"skiff/server/controllers/csrapproving"
 	"skiff/server/controllers/kubernetesservice"
 	"skiff/server/controllers/nodeipam"
 	"skiff/server/controllers/nodelifecycle"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
-	"skiff/server/reconcile/events"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
+	"skiff/server/controllers/reconcile/events"
 )
 
 func deps(e controllertest.Env, log *slog.Logger) controllers.Deps {

@@ -7,8 +7,8 @@ import (
 	"k8s.io/client-go/tools/record"
 
 	"skiff/server/controllers/devicetainteviction"
+	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/resourceclaim"
-	"skiff/server/reconcile"
 )
 
 func (b *builder) resourceClaims() {

@@ -10,10 +10,10 @@ import (
 
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 	"skiff/server/controllers"
-	"skiff/server/reconcile/apiservices"
-	"skiff/server/reconcile/controllertest"
+	"skiff/server/controllers/reconcile/apiservices"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 // TestUsers compares the users of all controllers with the file from which their own tests take them.

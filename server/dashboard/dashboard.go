@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"skiff/server/authn/oidc"
+	"skiff/server/auth/authn/oidc"
 )
 
 //go:embed all:files

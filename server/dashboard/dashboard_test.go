@@ -19,7 +19,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/server/authn/oidc"
+	"skiff/server/auth/authn/oidc"
 	"skiff/server/dashboard"
 )
 

@@ -19,8 +19,8 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
-	"skiff/internal/resourcemetrics"
-	"skiff/server/adminapi"
+	"skiff/internal/protocol/resourcemetrics"
+	"skiff/server/api/adminapi"
 )
 
 // HistoryPath returns the sum of what some nodes (?node=A&node=B) or pods (?namespace=N&pod=A&pod=B) have used in the last

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/time/rate"
 	"k8s.io/utils/lru"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"skiff/server/adminapi"
-	"skiff/server/authn/oidc"
+	"skiff/server/api/adminapi"
+	"skiff/server/auth/authn/oidc"
 )
 
 // maxIssuerResponse is the maximum size of an issuer's response in bytes.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"skiff/server/api"
-	"skiff/server/crd/crdtest"
+	"skiff/server/extensions/crd/crdtest"
 	"skiff/server/registry/builtin"
 	"skiff/store"
 )

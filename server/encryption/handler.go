@@ -9,7 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"skiff/server/adminapi"
+	"skiff/server/api/adminapi"
 )
 
 // Path is the path at which administrators get the state of encryption (GET, a StatusResponse) and

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
 	"skiff/server/encryption/kek"
 )

@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
 
-	"skiff/server/adminapi"
+	"skiff/server/api/adminapi"
 	"skiff/server/manifests/fileset"
 )
 

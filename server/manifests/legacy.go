@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
+	"skiff/server/controllers/reconcile"
 	"skiff/server/manifests/fileset"
-	"skiff/server/reconcile"
 )
 
 // Earlier versions kept the files on the servers, and a ConfigMap in kube-system for each, with these keys.

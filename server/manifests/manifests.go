@@ -25,7 +25,7 @@ import (
 
 	"k8s.io/client-go/tools/record"
 
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // Config configures the controller.

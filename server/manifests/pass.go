@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/prune"
+	"skiff/internal/kube/prune"
 	"skiff/server/manifests/fileset"
 )
 

@@ -12,8 +12,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/server/controllers/reconcile"
 	"skiff/server/manifests/fileset"
-	"skiff/server/reconcile"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
 
-	"skiff/internal/prune"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/prune"
+	"skiff/server/controllers/reconcile"
 )
 
 // objects reads objects of any kind.

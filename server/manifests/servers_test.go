@@ -14,11 +14,11 @@ import (
 
 	"k8s.io/utils/clock"
 
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
+	"skiff/server/controllers/reconcile/events"
 	"skiff/server/manifests/fileset"
 	"skiff/server/manifests/folder"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
-	"skiff/server/reconcile/events"
 	"skiff/store"
 )
 

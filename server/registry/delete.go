@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/seconds"
+	"skiff/internal/kube/seconds"
 	"skiff/store"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/server/fieldmanager"
+	"skiff/server/api/fieldmanager"
 )
 
 var onlySpec, onlyStatus = []string{"spec"}, []string{"status"}

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"skiff/internal/wallclock"
+	"skiff/internal/host/wallclock"
 	"skiff/store"
 )
 

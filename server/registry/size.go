@@ -7,7 +7,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"skiff/server/weight"
+	"skiff/server/api/weight"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 )
 
 // displaced returns a problem for each claim that exists, while a volume that it had before is in the trash or

@@ -12,8 +12,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/nodeutil"
-	"skiff/internal/volumeapi"
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/volumeapi"
 )
 
 const (

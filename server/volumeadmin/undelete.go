@@ -16,8 +16,8 @@ import (
 	"k8s.io/component-helpers/storage/volume"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/volumeapi"
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
+	"skiff/internal/protocol/volumeapi"
 )
 
 // undelete takes the next steps towards a claim with this volume. Each of them leaves a state from which the same

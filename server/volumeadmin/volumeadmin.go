@@ -21,8 +21,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/volumeapi"
-	"skiff/server/adminapi"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/server/api/adminapi"
 )
 
 // Path is the path of the Report. The names of the orders follow it.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 	"skiff/store"
 )
 

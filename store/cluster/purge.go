@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // purgedName is the file with the generation that was purged last.

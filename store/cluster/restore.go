@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 	"skiff/store"
 	"skiff/store/fsm"
 	"skiff/store/mvcc"

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 	"skiff/store"
 	"skiff/store/fsm"
 	"skiff/store/raftlog"

@@ -14,7 +14,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/status"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 	"skiff/store"
 	"skiff/store/fsm"
 )

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // formatVersion is the format version of the state file, the mark and the snapshots.

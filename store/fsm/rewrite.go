@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // rewriteRequest asks the flusher to rewrite the state file.

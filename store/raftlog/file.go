@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 	"skiff/store/prealloc"
 )
 

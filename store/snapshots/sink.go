@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // Create implements raft.SnapshotStore. This server's own snapshot may be written while

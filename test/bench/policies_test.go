@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"skiff/internal/networkpolicy"
+	"skiff/internal/protocol/networkpolicy"
 	"skiff/proxy/netpol/classifier"
 	"skiff/proxy/nft"
 	"skiff/test/bench/traffic"

@@ -19,9 +19,9 @@ import (
 	"k8s.io/client-go/rest"
 
 	"skiff/server/api"
+	"skiff/server/api/openapi"
 	"skiff/server/controllers/definitions"
-	"skiff/server/crd/crdtest"
-	"skiff/server/openapi"
+	"skiff/server/extensions/crd/crdtest"
 	"skiff/server/registry/builtin"
 	"skiff/server/registry/core"
 	"skiff/store/storetest"

@@ -21,7 +21,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/server/authn/oidc/oidctest"
+	"skiff/server/auth/authn/oidc/oidctest"
 	"skiff/test/e2e/host"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
-	"skiff/internal/helmchart"
+	"skiff/internal/protocol/helmchart"
 	"skiff/runtime/containerd/bundle/bundletest"
 	"skiff/test/e2e/host"
 )

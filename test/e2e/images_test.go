@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/imageshare"
+	"skiff/internal/protocol/imageshare"
 	"skiff/test/e2e/host"
 )
 

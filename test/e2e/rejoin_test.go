@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
 	"skiff/server/controllers/csrapproving"
 	"skiff/test/container"

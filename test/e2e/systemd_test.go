@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"skiff/internal/runstate"
+	"skiff/internal/host/runstate"
 	"skiff/runtime/instance"
 	"skiff/test/e2e/host"
 )

@@ -14,16 +14,16 @@ import (
 
 	"golang.org/x/tools/txtar"
 
-	"skiff/internal/helmchart"
-	"skiff/runtime/payload"
+	"skiff/internal/programs"
+	"skiff/internal/protocol/helmchart"
 )
 
-var unpack = sync.OnceValues(func() (string, error) { return payload.StageInMemory(payload.Kubectl) })
+var unpack = sync.OnceValues(func() (string, error) { return programs.StageInMemory(programs.Kubectl) })
 
 func kubectl(t *testing.T) string {
 	t.Helper()
 	path, err := unpack()
-	if errors.Is(err, payload.ErrMissing) {
+	if errors.Is(err, programs.ErrMissing) {
 		t.Skip(err)
 	} else if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 	chart "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/engine"
 
-	"skiff/internal/helmchart"
+	"skiff/internal/protocol/helmchart"
 )
 
 // examples has an expression for each type with methods that a template can get hold of.

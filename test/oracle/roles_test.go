@@ -14,7 +14,7 @@ import (
 	"k8s.io/component-helpers/auth/rbac/validation"
 	"sigs.k8s.io/yaml"
 
-	"skiff/server/authz/bootstrap"
+	"skiff/server/auth/authz/bootstrap"
 )
 
 // roleOrBinding is any of the four kinds.

@@ -16,7 +16,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	"sigs.k8s.io/yaml"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/scheduler/cache"
 	"skiff/scheduler/framework"
 	"skiff/scheduler/plugins"

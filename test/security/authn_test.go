@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
-	"skiff/server/authn/oidc/oidctest"
+	"skiff/server/auth/authn/oidc/oidctest"
 	"skiff/test/e2e/host"
 )
 

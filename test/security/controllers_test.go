@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
 	"skiff/test/e2e/host"
 )
 

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/discovery"
 
-	"skiff/server/weight"
+	"skiff/server/api/weight"
 )
 
 const listRecord = "testdata/lists.txt"
@@ -22,7 +22,7 @@ const listRecord = "testdata/lists.txt"
 var productBounds = map[string]string{
 	"rules":      "proxy: TestBudget",
 	"dns":        "proxy/dns: TestLargeService",
-	"endpoints":  "server/reconcile/services: TestManyPorts",
+	"endpoints":  "server/controllers/reconcile/services: TestManyPorts",
 	"policies":   "proxy/netpol/classifier",
 	"ingress":    "server/controllers/ingress/translate",
 	"node":       "agent/kubelet/budget",

@@ -17,7 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 	"skiff/test/e2e/host"
 )
 

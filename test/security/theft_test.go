@@ -34,7 +34,7 @@ import (
 
 	"skiff/internal/pki"
 	"skiff/server"
-	"skiff/server/authn/token"
+	"skiff/server/auth/authn/token"
 	"skiff/server/backup"
 	"skiff/test/e2e/host"
 )

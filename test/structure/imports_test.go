@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -78,86 +79,87 @@ type rule struct {
 	why string
 }
 
-// leaves are packages that do not depend on any component of Skiff. All packages may import them.
-var leaves = []string{
-	"internal/atomicfile", "internal/configfile", "internal/confine", "internal/connlimit", "internal/conntrack", "internal/crosssite", "internal/datadir", "internal/defaults", "internal/devicetaint", "internal/dirwalk", "internal/dirwatch", "internal/diskusage", "internal/distribution", "internal/grant", "internal/helmchart", "internal/hostnet", "internal/identity", "internal/imageshare", "internal/informers", "internal/ingressconfig", "internal/initsystem", "internal/linger", "internal/memory",
-	"internal/metric", "internal/mounts", "internal/nearest", "internal/netnstest", "internal/networkpolicy", "internal/ociruntime", "internal/order", "internal/podfile", "internal/printable", "internal/process", "internal/prune", "internal/quantity", "internal/resourcemetrics", "internal/rmtree", "internal/runstate", "internal/safepath", "internal/seconds", "internal/tlsconfig", "internal/userlimit", "internal/version", "internal/volumeapi", "internal/volumes", "internal/wallclock", "internal/wellknown", "scripts",
-	"internal/release", "internal/upgrade",
-}
+// leaves are the directories of packages that do not depend on any component of Skiff. All packages may import them,
+// except for those in notLeaves.
+var leaves = []string{"internal", "scripts"}
 
 // access has the packages that a component needs to access the cluster through its API.
-var access = []string{"internal/apiclient", "internal/clusterinfo", "internal/nodeutil", "internal/pki"}
+var access = []string{"internal/kube/apiclient", "internal/protocol/clusterinfo", "internal/kube/nodeutil", "internal/pki"}
+
+// notLeaves may only be imported where a rule says so.
+var notLeaves = append([]string{"internal/cli", "internal/network/externalhttp", "internal/programs", "internal/protocol/tunnelproto"}, access...)
 
 // rules define the import directions in docs/architecture.md: main → internal/cli → server →
 // {store, scheduler, agent}, agent → {runtime, proxy}.
 var rules = []rule{
 	{"", []string{"internal/cli"}, "main only calls the command line"},
 	{"internal", access, "shared packages do not depend on components"},
-	{"internal/cli", append([]string{"internal/cli/...", "server/...", "store/etcd", "store/offline", "agent/...", "proxy/...", "runtime/..."}, access...),
+	{"internal/cli", append([]string{"internal/cli/...", "server/...", "store/etcd", "store/offline", "agent/...", "proxy/...", "runtime/...", "internal/programs"}, access...),
 		"the command line configures the components and removes what they created, but has no logic of its own"},
+
+	{"internal/programs", []string{"internal/programs/..."}, "embedded programs run in processes of their own"},
 
 	{"scripts", nil, "files for init systems are only embedded"},
 
 	{"store", []string{"store/..."}, "a store handles keys and bytes, not objects"},
-	{"runtime", []string{"runtime/..."}, "a runtime handles containers, not the cluster"},
+	{"runtime", []string{"runtime/...", "internal/programs"}, "a runtime handles containers, not the cluster"},
 	{"scheduler", append([]string{"scheduler/..."}, access...), "a scheduler accesses the cluster only through the API, so that it can run anywhere"},
 	{"scheduler/plugins", []string{"scheduler/framework", "scheduler/plugins/..."}, "a plugin depends on the framework, not on the scheduling loop"},
 	{"proxy", append([]string{"proxy/..."}, access...), "a proxy accesses the cluster only through the API, so that it can run without an agent"},
 
-	{"agent", append([]string{"agent/...", "proxy", "runtime/..."}, access...), "only this package wires the components of an agent"},
-	{"agent/node", append([]string{"agent/kubelet/...", "runtime/...", "proxy/..."}, access...), "only this package wires the components of a node: kubelet, runtime and proxy"},
+	{"agent", append([]string{"agent/...", "proxy", "runtime/...", "internal/programs"}, access...), "only this package wires the components of an agent"},
+	{"agent/node", append([]string{"agent/kubelet/...", "runtime/...", "proxy/...", "internal/programs"}, access...), "only this package wires the components of a node: kubelet, runtime and proxy"},
 	{"agent/kubelet", append([]string{"agent/kubelet/...", "runtime/cri/..."}, access...),
 		"a kubelet accesses the cluster through the API, and containers through CRI, so that it works with any runtime"},
 	{"agent/offline", append([]string{"agent/kubelet/..."}, access...), "a node stores the objects that its kubelet reads"},
 	{"agent/join", access, "a node's identity does not depend on its components"},
-	{"agent/tunnel", []string{"internal/tunnelproto"}, "both ends of a tunnel share its protocol, and nothing else"},
+	{"agent/tunnel", []string{"internal/protocol/tunnelproto"}, "both ends of a tunnel share its protocol, and nothing else"},
 
-	{"server", append([]string{"server/...", "store/...", "scheduler", "agent/...", "proxy/...", "runtime/payload", "internal/tunnelproto"}, access...),
+	{"server", append([]string{"server/...", "store/...", "scheduler", "agent/...", "proxy/...", "internal/programs", "internal/protocol/tunnelproto"}, access...),
 		"only this package wires the components of a server; the box's node runs in the same process, and a server joins with a token like an agent"},
-	{"server/api", []string{"server/admission", "server/audit", "server/discovery", "server/fieldmanager", "server/flowcontrol", "server/openapi", "server/registry", "server/transcode", "server/typeconverter", "server/websocket", "server/weight", "store", "internal/clusterinfo"},
+	{"server/api", []string{"server/admission", "server/auth/audit", "server/api/discovery", "server/api/fieldmanager", "server/api/flowcontrol", "server/api/openapi", "server/registry", "server/api/transcode", "server/api/typeconverter", "server/api/websocket", "server/api/weight", "store", "internal/protocol/clusterinfo"},
 		"verbs work with any resource: they depend on the registry, not on its kinds"},
-	{"server/openapi", []string{"server/api", "server/registry", "server/openapi/..."}, "the OpenAPI documents describe the resources that the API serves"},
-	{"server/aggregator", []string{"server/api", "server/discovery", "server/openapi", "server/registry/apiregistration"},
+	{"server/api/openapi", []string{"server/api", "server/registry", "server/api/openapi/..."}, "the OpenAPI documents describe the resources that the API serves"},
+	{"server/extensions/aggregator", []string{"server/api", "server/api/discovery", "server/api/openapi", "server/registry/apiregistration"},
 		"the aggregator is told about APIServices and how to reach services, and does not interpret what it forwards"},
-	{"server/crd", []string{"server/reconcile", "server/registry", "server/registry/table", "server/webhookclient", "store"},
+	{"server/extensions/crd", []string{"server/controllers/reconcile", "server/registry", "server/registry/table", "server/admission/webhookclient", "store"},
 		"a definition becomes a row of the registry; definitions are read from the store, because an informer would keep their schemas"},
-	{"server/crd/crdtest", append([]string{"server/api", "server/crd", "server/reconcile"}, access...), "it wires an API server for tests"},
-	{"server/discovery", []string{"server/registry"}, "discovery lists the resources in the registry"},
-	{"server/fieldmanager", []string{"server/typeconverter"}, "managed fields depend on the structure of a kind, not on its rules"},
-	{"server/transcode", nil, "the encodings of a kind follow from its Go type"},
-	{"server/weight", nil, "the memory that an object takes follows from its Go type"},
-	{"server/typeconverter", nil, "the structure of a kind follows from its Go type or its schema"},
-	{"server/flowcontrol", nil, "priority and fairness depend on the request, not on how it is handled"},
-	{"server/websocket", nil, "streams are converted to messages, whatever they contain"},
-	{"server/registry", []string{"server/registry/...", "server/fieldmanager", "server/matchcondition", "server/policyexpression", "server/websocket", "server/weight", "store", "internal/nodeutil"}, "kinds define their own rules, and use the interface of the store"},
+	{"server/extensions/crd/crdtest", append([]string{"server/api", "server/extensions/crd", "server/controllers/reconcile"}, access...), "it wires an API server for tests"},
+	{"server/api/discovery", []string{"server/registry"}, "discovery lists the resources in the registry"},
+	{"server/api/fieldmanager", []string{"server/api/typeconverter"}, "managed fields depend on the structure of a kind, not on its rules"},
+	{"server/api/transcode", nil, "the encodings of a kind follow from its Go type"},
+	{"server/api/weight", nil, "the memory that an object takes follows from its Go type"},
+	{"server/api/typeconverter", nil, "the structure of a kind follows from its Go type or its schema"},
+	{"server/api/flowcontrol", nil, "priority and fairness depend on the request, not on how it is handled"},
+	{"server/api/websocket", nil, "streams are converted to messages, whatever they contain"},
+	{"server/registry", []string{"server/registry/...", "server/api/fieldmanager", "server/admission/matchcondition", "server/admission/policyexpression", "server/api/websocket", "server/api/weight", "store", "internal/kube/nodeutil"}, "kinds define their own rules, and use the interface of the store"},
 	{"server/registry/metrics", []string{"server/registry/...", "store"}, "the usage of nodes is read through their connections, as logs are"},
-	{"server/matchcondition", nil, "match conditions are validated and evaluated by the same code"},
-	{"server/webhookclient", nil, "webhooks are reached in the same way, whatever they review"},
-	{"server/policyexpression", nil, "the expressions of policies are validated, checked and evaluated by the same code"},
-	{"server/quota", nil, "writes are charged and objects are counted by the same code"},
-	{"server/admission", []string{"server/admission/...", "server/quota", "server/authz/node", "server/matchcondition", "server/policyexpression", "server/webhookclient", "internal/nodeutil"},
+	{"server/admission/matchcondition", nil, "match conditions are validated and evaluated by the same code"},
+	{"server/admission/webhookclient", nil, "webhooks are reached in the same way, whatever they review"},
+	{"server/admission/policyexpression", nil, "the expressions of policies are validated, checked and evaluated by the same code"},
+	{"server/admission/quota", nil, "writes are charged and objects are counted by the same code"},
+	{"server/admission", []string{"server/admission/...", "server/admission/quota", "server/auth/authz/node", "server/admission/matchcondition", "server/admission/policyexpression", "server/admission/webhookclient", "internal/kube/nodeutil"},
 		"plugins handle objects, not storage; the node authorizer's graph also limits what a node may write"},
-	{"server/authn", []string{"server/authn/...", "server/registry", "server/externalhttp", "server/join", "internal/pki"}, "authentication returns the registry's errors; boxes join without credentials"},
-	{"server/authz", []string{"server/authz/...", "server/externalhttp"}, "authorization depends on rules, and on webhooks if users configure them"},
-	{"server/externalhttp", nil, "calls to services outside of the cluster do not depend on their purpose"},
-	{"server/audit", []string{"internal/nodeutil"}, "an audit log handles requests, not their implementation"},
-	{"server/encryption", []string{"server/adminapi", "server/registry", "server/registry/builtin", "internal/pki", "store"},
+	{"server/auth/authn", []string{"server/auth/authn/...", "server/registry", "internal/network/externalhttp", "server/cluster/join", "internal/pki"}, "authentication returns the registry's errors; boxes join without credentials"},
+	{"server/auth/authz", []string{"server/auth/authz/...", "internal/network/externalhttp"}, "authorization depends on rules, and on webhooks if users configure them"},
+	{"server/auth/audit", []string{"internal/kube/nodeutil"}, "an audit log handles requests, not their implementation"},
+	{"server/encryption", []string{"server/api/adminapi", "server/registry", "server/registry/builtin", "internal/pki", "store"},
 		"all values are encrypted between the registry and the store; the table lists the resources"},
-	{"server/adminapi", nil, "skiff's own endpoints share the format of their responses"},
-	{"server/backup", []string{"server/adminapi", "internal/pki", "store", "store/cluster", "store/fsm"}, "a backup contains a server's identities, files and state"},
-	{"server/dashboard", []string{"server/adminapi", "server/authn/oidc"}, "the page is a client of the API; its server only adds files, issuers and the nodes' history"},
-	{"server/carotation", []string{"server/adminapi", "internal/pki", "store"}, "the desired identities are in the store; their users are notified of changes"},
-	{"server/join", []string{"server/adminapi", "internal/pki", "store"}, "tokens for agents are Secrets; those for servers are in the store, outside of the API"},
-	{"server/networkpolicyfeed", nil, "the feed reads the cluster through informers, and knows nothing of how nodes enforce policies"},
-	{"server/imagerelay", []string{"internal/nodeutil"}, "the relay decides which node gets an image, and does not interpret its content"},
-	{"server/volumeadmin", []string{"server/adminapi", "internal/nodeutil"}, "volumes are listed and brought back through the API, and that of the nodes"},
-	{"server/tunnel", []string{"internal/tunnelproto"}, "a tunnel identifies nodes by name, and does not interpret the data"},
-	{"server/peertls", []string{"internal/pki"}, "servers identify one another by their certificates"},
-	{"server/reconcile", append([]string{"server/reconcile/..."}, access...), "the engine accesses the cluster only through the API"},
-	{"server/reconcile/controllertest", append([]string{"server/reconcile/...", "server/authz/bootstrap", "server/authz/rbac"}, access...), "controllers are tested under their default roles"},
-	{"server/controllers", append([]string{"server/reconcile/...", "server/controllers/...", "server/externalhttp", "server/join", "server/policyexpression", "server/quota", "proxy/service"}, access...),
+	{"server/api/adminapi", nil, "skiff's own endpoints share the format of their responses"},
+	{"server/backup", []string{"server/api/adminapi", "internal/pki", "store", "store/cluster", "store/fsm"}, "a backup contains a server's identities, files and state"},
+	{"server/dashboard", []string{"server/api/adminapi", "server/auth/authn/oidc"}, "the page is a client of the API; its server only adds files, issuers and the nodes' history"},
+	{"server/cluster/carotation", []string{"server/api/adminapi", "internal/pki", "store"}, "the desired identities are in the store; their users are notified of changes"},
+	{"server/cluster/join", []string{"server/api/adminapi", "internal/pki", "store"}, "tokens for agents are Secrets; those for servers are in the store, outside of the API"},
+	{"server/cluster/networkpolicyfeed", nil, "the feed reads the cluster through informers, and knows nothing of how nodes enforce policies"},
+	{"server/cluster/imagerelay", []string{"internal/kube/nodeutil"}, "the relay decides which node gets an image, and does not interpret its content"},
+	{"server/volumeadmin", []string{"server/api/adminapi", "internal/kube/nodeutil"}, "volumes are listed and brought back through the API, and that of the nodes"},
+	{"server/cluster/tunnel", []string{"internal/protocol/tunnelproto"}, "a tunnel identifies nodes by name, and does not interpret the data"},
+	{"server/cluster/peertls", []string{"internal/pki"}, "servers identify one another by their certificates"},
+	{"server/controllers/reconcile", append([]string{"server/controllers/reconcile/..."}, access...), "the engine accesses the cluster only through the API"},
+	{"server/controllers/reconcile/controllertest", append([]string{"server/controllers/reconcile/...", "server/auth/authz/bootstrap", "server/auth/authz/rbac"}, access...), "controllers are tested under their default roles"},
+	{"server/controllers", append([]string{"server/controllers/reconcile/...", "server/controllers/...", "internal/network/externalhttp", "server/cluster/join", "server/admission/policyexpression", "server/admission/quota", "proxy/service"}, access...),
 		"a controller accesses the cluster only through the API, so that it can run on any server"},
-	{"server/manifests", append([]string{"server/adminapi", "server/manifests/...", "server/reconcile/..."}, access...), "manifests are only applied through the API, like by a user"},
+	{"server/manifests", append([]string{"server/api/adminapi", "server/manifests/...", "server/controllers/reconcile/..."}, access...), "manifests are only applied through the API, like by a user"},
 	{"server/manifests/fileset", []string{"store"}, "the files are in the store, outside of the API, so that only administrators can write them"},
 	{"server/manifests/folder", []string{"server/manifests/fileset", "store"}, "a server compares files, and does not apply them"},
 
@@ -184,10 +186,9 @@ func (r rule) allows(name, imported string) bool {
 	if in(imported, name) && name != "" {
 		return true
 	}
-	for _, leaf := range leaves {
-		if name != "" && in(imported, leaf) {
-			return true
-		}
+	contains := func(directory string) bool { return in(imported, directory) }
+	if name != "" && slices.ContainsFunc(leaves, contains) && !slices.ContainsFunc(notLeaves, contains) {
+		return true
 	}
 	for _, pattern := range r.may {
 		directory, whole := strings.CutSuffix(pattern, "/...")
@@ -216,14 +217,15 @@ func TestImportRules(t *testing.T) {
 // TestSiblings checks that the packages in a list do not import one another. Code that two of them
 // share belongs next to the engine. Only the list itself imports them all.
 func TestSiblings(t *testing.T) {
+	const engine = "server/controllers/reconcile"
 	for _, p := range packages(t) {
 		for _, list := range []string{"server/controllers", "scheduler/plugins"} {
-			if p.name() == list || !in(p.name(), list) {
+			if p.name() == list || !in(p.name(), list) || in(p.name(), engine) {
 				continue
 			}
 			for _, imported := range p.Imports {
 				name := below(imported)
-				if ours(imported) && in(name, list) && !in(name, p.name()) {
+				if ours(imported) && in(name, list) && !in(name, p.name()) && !in(name, engine) {
 					t.Errorf("%s imports its sibling %s", p.ImportPath, imported)
 				}
 			}

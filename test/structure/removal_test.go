@@ -19,11 +19,11 @@ var removers = map[string]string{
 	"agent/kubelet/volume.TearDown":           "the directory of such a pod, after its mounts; rmtree stays out of those that are left",
 	"agent/kubelet/volume.removeOld":          "earlier versions of the files in a projected volume",
 	"internal/cli/install.removeMade":         "the logs that an installation has recorded as its own",
-	"internal/datadir.NewReplacement":         "the staged state of a restore or rejoin that was given up",
-	"internal/datadir.Close":                  "the same",
-	"internal/datadir.steps":                  "the plan of a restore or rejoin that is complete",
-	"internal/datadir.removeAll":              "the entries of the tables in entries.go, at an uninstall",
-	"internal/initsystem.forget":              "runit's state of Skiff's service",
+	"internal/files/datadir.NewReplacement":   "the staged state of a restore or rejoin that was given up",
+	"internal/files/datadir.Close":            "the same",
+	"internal/files/datadir.steps":            "the plan of a restore or rejoin that is complete",
+	"internal/files/datadir.removeAll":        "the entries of the tables in entries.go, at an uninstall",
+	"internal/host/initsystem.forget":         "runit's state of Skiff's service",
 	"runtime/cni.Remove":                      "the addresses of pods, in /run",
 	"runtime/containerd.Cleanup":              "unused snapshots",
 	"runtime/containerd.removeDeletedBundles": "the bundles of deleted containers",
@@ -31,7 +31,7 @@ var removers = map[string]string{
 	"runtime/containerd/tasks.Delete":         "the state of a process that was executed in a container",
 	"runtime/containerd/tasks.loadContainer":  "the same, after a restart",
 	"runtime/containerd/tasks.remove":         "the bundle of a container",
-	"runtime/payload.Prune":                   "the embedded executables of earlier versions",
+	"internal/programs.Prune":                 "the embedded executables of earlier versions",
 	"store/cluster.bootstrap":                 "the state of a store that has never had a cluster",
 	"store/cluster.removeAllButSeed":          "what an interrupted start from a backup has left",
 	"store/fsm.openState":                     "a state file that is rebuilt from the log",
@@ -45,7 +45,7 @@ var removers = map[string]string{
 func TestRemovers(t *testing.T) {
 	found := map[string]bool{}
 	for _, p := range packages(t) {
-		if name := p.name(); isHelper(p.ImportPath) || in(name, "test") || name == "server/openapi/generate" {
+		if name := p.name(); isHelper(p.ImportPath) || in(name, "test") || name == "server/api/openapi/generate" {
 			continue
 		}
 		for _, name := range p.GoFiles {

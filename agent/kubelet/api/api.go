@@ -35,12 +35,12 @@ import (
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/pod"
 	"skiff/agent/kubelet/stats"
-	"skiff/internal/connlimit"
-	"skiff/internal/imageshare"
-	"skiff/internal/linger"
-	"skiff/internal/resourcemetrics"
-	"skiff/internal/tlsconfig"
-	"skiff/internal/volumeapi"
+	"skiff/internal/network/connlimit"
+	"skiff/internal/network/linger"
+	"skiff/internal/network/tlsconfig"
+	"skiff/internal/protocol/imageshare"
+	"skiff/internal/protocol/resourcemetrics"
+	"skiff/internal/protocol/volumeapi"
 	"skiff/runtime/cri"
 )
 

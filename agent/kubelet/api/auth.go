@@ -20,8 +20,8 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/crosssite"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/network/crosssite"
 	"skiff/internal/pki"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"skiff/agent/kubelet/logs"
 	"skiff/agent/kubelet/pod"
-	"skiff/internal/seconds"
+	"skiff/internal/kube/seconds"
 )
 
 // logQuery holds the parameters of a log request.

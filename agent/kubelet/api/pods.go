@@ -14,7 +14,7 @@ import (
 
 	"skiff/agent/kubelet/pod"
 	"skiff/agent/kubelet/stats"
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 // pods serves the node's pods with their current statuses.

@@ -14,7 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourcehelper "k8s.io/component-helpers/resource"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/podfile"
+	"skiff/internal/files/podfile"
 )
 
 // maxEnvFile limits the size of an environment file, like that of a ConfigMap. maxEnvFiles limits

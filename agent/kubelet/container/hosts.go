@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/podfile"
+	"skiff/internal/files/podfile"
 )
 
 const hostsPath = "/etc/hosts"

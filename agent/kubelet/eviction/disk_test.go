@@ -12,8 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"skiff/agent/kubelet/localvolume"
-	"skiff/internal/diskusage"
-	"skiff/internal/volumeapi"
+	"skiff/internal/files/diskusage"
+	"skiff/internal/protocol/volumeapi"
 )
 
 func (w *world) Measure(context.Context) []localvolume.Usage { return slices.Clone(w.volumes) }

@@ -18,7 +18,7 @@ import (
 
 	"skiff/agent/kubelet/localvolume"
 	"skiff/agent/kubelet/pod"
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 const (

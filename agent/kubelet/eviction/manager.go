@@ -24,8 +24,8 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/pod"
-	"skiff/internal/diskusage"
-	"skiff/internal/seconds"
+	"skiff/internal/files/diskusage"
+	"skiff/internal/kube/seconds"
 )
 
 const (

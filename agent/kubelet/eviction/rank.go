@@ -12,7 +12,7 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/pod"
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 	"skiff/internal/order"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 )
 
 // Signal is something that can run out. The names are upstream's.

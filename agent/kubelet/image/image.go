@@ -18,7 +18,7 @@ import (
 	"skiff/agent/kubelet/backoff"
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/image/provider"
-	"skiff/internal/imageshare"
+	"skiff/internal/protocol/imageshare"
 	"skiff/runtime/cri"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/hostnet"
-	"skiff/internal/imageshare"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/protocol/imageshare"
 )
 
 func (m *Manager) pull(ctx context.Context, r Request, spec *runtimeapi.ImageSpec) (*runtimeapi.Image, error) {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/distribution/reference"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/imageshare"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/protocol/imageshare"
 )
 
 // maxPullSecrets limits how many Secrets are recorded per image, since tenants can create any

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/imageshare"
+	"skiff/internal/protocol/imageshare"
 )
 
 // pullShared pulls an image with the help of other nodes. sources is a sentence for the event if they have sent something.

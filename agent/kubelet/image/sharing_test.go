@@ -10,8 +10,8 @@ import (
 	"k8s.io/client-go/tools/record"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/apiclient"
-	"skiff/internal/imageshare"
+	"skiff/internal/kube/apiclient"
+	"skiff/internal/protocol/imageshare"
 	"skiff/runtime/cri"
 	fakert "skiff/runtime/cri/fake"
 )

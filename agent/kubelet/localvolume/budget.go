@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skiff/internal/printable"
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"skiff/agent/kubelet/localvolume/copytree"
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strings"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/volumeapi"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/protocol/volumeapi"
 )
 
 // Names in a directory for volumes. It may be the root of a disk with other people's files.

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/mounts"
-	"skiff/internal/volumeapi"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/host/mounts"
+	"skiff/internal/protocol/volumeapi"
 )
 
 const (

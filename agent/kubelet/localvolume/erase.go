@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skiff/agent/kubelet/localvolume/projectquota"
-	"skiff/internal/mounts"
-	"skiff/internal/rmtree"
+	"skiff/internal/files/rmtree"
+	"skiff/internal/host/mounts"
 )
 
 // erase is the only function in Skiff that removes the files of a volume; test/structure keeps it so. It

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"skiff/internal/printable"
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 )
 
 // Stored lists the volumes of the node with this data directory, including those in the trash, from the files

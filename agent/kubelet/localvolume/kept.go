@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 // A deleted volume can still grow. A pod keeps it out of the trash if the claim's finalizer was removed, and writes to

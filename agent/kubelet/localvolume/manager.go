@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"skiff/agent/kubelet/localvolume/projectquota"
-	"skiff/internal/diskusage"
-	"skiff/internal/volumeapi"
+	"skiff/internal/files/diskusage"
+	"skiff/internal/protocol/volumeapi"
 )
 
 // Options are the node's settings for local volumes.

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/volumeapi"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/protocol/volumeapi"
 )
 
 // record is the content of a volume's recordFile.

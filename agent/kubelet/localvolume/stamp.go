@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/diskusage"
-	"skiff/internal/volumeapi"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/diskusage"
+	"skiff/internal/protocol/volumeapi"
 )
 
 // clockFile, in the trash, has the reading of its clock in nanoseconds. This clock only advances while Skiff

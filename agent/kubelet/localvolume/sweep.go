@@ -7,7 +7,7 @@ import (
 	"math"
 	"time"
 
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 const (

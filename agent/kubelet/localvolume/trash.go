@@ -8,7 +8,7 @@ import (
 	"io"
 	"os"
 
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 )
 
 // Delete moves a volume to the trash, unless a pod uses it. It succeeds if the volume does not exist.

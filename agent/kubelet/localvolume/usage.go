@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skiff/agent/kubelet/localvolume/projectquota"
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 	"skiff/internal/order"
 	"skiff/internal/printable"
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 )
 
 const (

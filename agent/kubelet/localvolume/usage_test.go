@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 )
 
 func TestHold(t *testing.T) {

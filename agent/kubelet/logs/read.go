@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/podfile"
-	"skiff/internal/userlimit"
+	"skiff/internal/files/podfile"
+	"skiff/internal/host/userlimit"
 
 	"github.com/fsnotify/fsnotify"
 )

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/time/rate"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/podfile"
+	"skiff/internal/files/podfile"
 )
 
 const (

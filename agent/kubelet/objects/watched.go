@@ -16,7 +16,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/memory"
+	"skiff/internal/host/memory"
 )
 
 // Watched is a Source with a separate watch for each object. Immutable objects are read once.

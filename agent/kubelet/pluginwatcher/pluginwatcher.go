@@ -23,7 +23,7 @@ import (
 	"sync"
 	"syscall"
 
-	"skiff/internal/dirwatch"
+	"skiff/internal/files/dirwatch"
 )
 
 // maxSockets limits the entries of the registration directory that are considered.

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
-	"skiff/internal/connlimit"
+	"skiff/internal/network/connlimit"
 )
 
 const (

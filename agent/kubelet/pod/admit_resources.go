@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	resourcehelper "k8s.io/component-helpers/resource"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 )
 
 // fits checks the pod count and the resource requests against the node's allocatable. Devices of plugins are

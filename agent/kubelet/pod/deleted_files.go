@@ -14,7 +14,7 @@ import (
 
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/container"
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 // maxDeletedFiles limits how many deleted files of a pod are remembered, so that each counts once.

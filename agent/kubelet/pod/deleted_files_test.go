@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 // TestDeletedFiles checks which deleted files count as a pod's. This process takes the place of its container.

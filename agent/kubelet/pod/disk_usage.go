@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 // DiskUsage is the disk space that a pod's files occupy, and their number.

@@ -34,7 +34,7 @@ import (
 	"skiff/agent/kubelet/objects"
 	"skiff/agent/kubelet/volume"
 	"skiff/agent/kubelet/volume/volumetest"
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	fakert "skiff/runtime/cri/fake"
 )
 

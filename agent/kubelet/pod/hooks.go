@@ -15,7 +15,7 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/probe"
-	"skiff/internal/seconds"
+	"skiff/internal/kube/seconds"
 	"skiff/runtime/cri"
 )
 

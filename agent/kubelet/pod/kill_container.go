@@ -9,7 +9,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
-	"skiff/internal/seconds"
+	"skiff/internal/kube/seconds"
 )
 
 // killRetry is the delay after the runtime has failed to stop a container.

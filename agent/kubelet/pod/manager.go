@@ -20,8 +20,8 @@ import (
 	"skiff/agent/kubelet/objects"
 	"skiff/agent/kubelet/probe"
 	"skiff/agent/kubelet/volume"
-	"skiff/internal/nodeutil"
-	"skiff/internal/wallclock"
+	"skiff/internal/host/wallclock"
+	"skiff/internal/kube/nodeutil"
 	"skiff/runtime/cri"
 )
 

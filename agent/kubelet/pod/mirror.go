@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/agent/kubelet/container"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 )
 
 // Annotations of pods that do not come from the API.

@@ -9,7 +9,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 // passedFiles adds up the files that a pod can write although it has no mount with them: another pod has passed it

@@ -10,7 +10,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 // relistPeriod is how often all pods are listed in the runtime, even without events.

@@ -16,7 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // A resize goes through these steps. Each one follows from the state alone, so a restarted kubelet continues it:

@@ -5,7 +5,7 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/logs"
-	"skiff/internal/podfile"
+	"skiff/internal/files/podfile"
 )
 
 // Limits of termination messages: bytes of the file, and bytes and lines of the log.

@@ -10,7 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/wallclock"
+	"skiff/internal/host/wallclock"
 )
 
 const (

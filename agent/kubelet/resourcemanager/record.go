@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/cpuset"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // record is the content of the file.

@@ -8,7 +8,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 	statsapi "k8s.io/kubelet/pkg/apis/stats/v1alpha1"
 
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 // filesTimeout limits the time to measure the files of all pods, because a pod can have any number of them. The statistics

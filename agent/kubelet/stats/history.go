@@ -11,7 +11,7 @@ import (
 
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/container"
-	"skiff/internal/resourcemetrics"
+	"skiff/internal/protocol/resourcemetrics"
 )
 
 // history has the usage of the last hours, in 2.7 KiB for the node and for each running pod.

@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"skiff/internal/resourcemetrics"
+	"skiff/internal/protocol/resourcemetrics"
 )
 
 // reading is what the kernel reports about a node or a pod at one time.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"skiff/internal/resourcemetrics"
+	"skiff/internal/protocol/resourcemetrics"
 )
 
 // steady is the reading of a pod that uses half a core and receives 1000 bytes per second. Its memory is the

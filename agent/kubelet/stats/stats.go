@@ -22,7 +22,7 @@ import (
 
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/container"
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 // Runtime provides what only the container runtime knows.

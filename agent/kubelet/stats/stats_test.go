@@ -16,7 +16,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/cgroup"
-	"skiff/internal/diskusage"
+	"skiff/internal/files/diskusage"
 )
 
 // runtime reports the same disk usage for the container c1.

@@ -21,7 +21,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 )
 
 // ErrNotSynced means that the API server has not sent the bundles yet.

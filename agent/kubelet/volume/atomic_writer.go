@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/podfile"
-	"skiff/internal/rmtree"
+	"skiff/internal/files/podfile"
+	"skiff/internal/files/rmtree"
 )
 
 // dataLink is the symbolic link to the directory with the current content.

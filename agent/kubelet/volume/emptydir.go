@@ -11,7 +11,7 @@ import (
 
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/container"
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 )
 
 // setUpEmptyDir creates a world-writable directory on disk, in memory or on huge pages.

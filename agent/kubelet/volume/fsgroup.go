@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/dirwalk"
+	"skiff/internal/files/dirwalk"
 )
 
 // FSGroup returns the group that the files in the pod's volumes belong to, nil if the pod has none.

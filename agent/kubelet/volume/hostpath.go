@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/mounts"
+	"skiff/internal/host/mounts"
 )
 
 // hostPath returns the real path of a hostPath volume.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/mounts"
+	"skiff/internal/host/mounts"
 )
 
 // Mounter mounts and unmounts file systems on the node.

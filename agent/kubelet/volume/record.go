@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/podfile"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/podfile"
 )
 
 // WriteRecord writes what a driver has to know about a volume after a restart to a JSON file in dir, which it creates.

@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/kubelet/container"
-	"skiff/internal/podfile"
+	"skiff/internal/files/podfile"
 )
 
 // subPathsDir is the directory in a pod's directory where subPaths are mounted.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"skiff/internal/rmtree"
+	"skiff/internal/files/rmtree"
 
 	"k8s.io/apimachinery/pkg/types"
 )

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 )
 
 // The bits of the capabilities that matter, from capability.h.

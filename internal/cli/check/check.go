@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/printable"
 	"skiff/proxy/overlay"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/proxy/overlay"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/datadir"
-	"skiff/internal/safepath"
+	"skiff/internal/files/datadir"
+	"skiff/internal/files/safepath"
 )
 
 // Minimum free space in MiB for a start, and for images.

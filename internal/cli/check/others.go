@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/datadir"
-	"skiff/internal/distribution"
-	"skiff/internal/hostnet"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/distribution"
+	"skiff/internal/host/hostnet"
 	"skiff/runtime/containerd"
 	"skiff/runtime/instance"
 )

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 // ports checks that skiff can listen on its ports.

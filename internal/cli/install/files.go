@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // Original is a file as it was before a change.

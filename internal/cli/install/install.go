@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
-	"skiff/internal/runstate"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
+	"skiff/internal/host/runstate"
 	"skiff/internal/version"
 	"skiff/runtime/instance"
 )

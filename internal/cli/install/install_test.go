@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
-	"skiff/internal/initsystem/initsystemtest"
-	"skiff/internal/runstate"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
+	"skiff/internal/host/initsystem/initsystemtest"
+	"skiff/internal/host/runstate"
 	"skiff/runtime/instance"
 )
 

@@ -3,7 +3,7 @@ package install
 import (
 	"fmt"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 // CheckDataDir returns an error unless dataDir is the installation's data directory, or what that was moved or copied

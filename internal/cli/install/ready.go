@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/datadir"
-	"skiff/internal/runstate"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/runstate"
 	"skiff/internal/version"
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 )
 
 // patience is how long a start can go without any progress. On a slow SD card, a step can take more

@@ -14,9 +14,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
 	"skiff/internal/version"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
 )
 
 // StopService stops the service, and keeps it from starting when the box boots.

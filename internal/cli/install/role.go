@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
 )
 
 // Pause stops the service until it is started again, or the box boots.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
-	"skiff/internal/runstate"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
+	"skiff/internal/host/runstate"
 )
 
 // register writes the files of the service, and tells the init system about them. Files that the

@@ -19,10 +19,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/datadir"
-	"skiff/internal/nodeutil"
-	"skiff/server/carotation"
-	"skiff/server/membership"
+	"skiff/internal/files/datadir"
+	"skiff/internal/kube/nodeutil"
+	"skiff/server/cluster/carotation"
+	"skiff/server/cluster/membership"
 )
 
 // cluster asks the API server. If it does not answer, that is the only problem.

@@ -18,9 +18,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
-	"skiff/internal/runstate"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
+	"skiff/internal/host/runstate"
 	"skiff/runtime/instance"
 )
 

@@ -12,11 +12,11 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/internal/cli/check"
-	"skiff/internal/datadir"
-	"skiff/internal/mounts"
-	"skiff/internal/runstate"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/mounts"
+	"skiff/internal/host/runstate"
 	"skiff/runtime/containerd/images"
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 )
 
 // Options configures Look.

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 // podPage is the number of pods that are read at once, so that large clusters need little memory.

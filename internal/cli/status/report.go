@@ -10,9 +10,9 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/runstate"
 	"skiff/internal/printable"
-	"skiff/internal/runstate"
 )
 
 // Report is what `skiff status` shows.

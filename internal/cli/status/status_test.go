@@ -22,12 +22,12 @@ import (
 
 	"skiff/internal/cli/check"
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem/initsystemtest"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem/initsystemtest"
+	"skiff/internal/host/runstate"
 	"skiff/internal/pki"
-	"skiff/internal/runstate"
-	"skiff/server/carotation"
-	"skiff/server/membership"
+	"skiff/server/cluster/carotation"
+	"skiff/server/cluster/membership"
 )
 
 var now = time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)

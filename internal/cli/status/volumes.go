@@ -12,9 +12,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/agent/kubelet/localvolume"
+	"skiff/internal/kube/volumes"
 	"skiff/internal/printable"
-	"skiff/internal/volumeapi"
-	"skiff/internal/volumes"
+	"skiff/internal/protocol/volumeapi"
 	"skiff/server/volumeadmin"
 )
 

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 	"skiff/server/volumeadmin"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/upgrade"
 )
 

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/rest"
 
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 )
 
 // commonFields are collected of every object. Annotations are not, because they can contain whole manifests.

@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/netnstest"
+	"skiff/internal/host/netnstest"
 )
 
 func TestFence(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/networkpolicy"
+	"skiff/internal/protocol/networkpolicy"
 )
 
 // Ruleset has the chains for the new connections of a node's pods, by direction and the pod's address. Connections that

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/networkpolicy"
+	"skiff/internal/protocol/networkpolicy"
 )
 
 // Classifier has the policies and what they select, and remembers intermediate results until their inputs change.

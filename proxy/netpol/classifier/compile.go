@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/networkpolicy"
+	"skiff/internal/protocol/networkpolicy"
 )
 
 // subject is a pod of the node with the chains of its namespace's policies. A direction has none unless it is isolated.

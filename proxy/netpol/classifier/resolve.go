@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"skiff/internal/networkpolicy"
+	"skiff/internal/protocol/networkpolicy"
 )
 
 // rule is a rule of a policy with addresses in place of selectors.

@@ -5,7 +5,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/networkpolicy"
+	"skiff/internal/protocol/networkpolicy"
 )
 
 // selects reports whether a selector selects a pod.

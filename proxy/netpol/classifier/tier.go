@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"skiff/internal/networkpolicy"
+	"skiff/internal/protocol/networkpolicy"
 )
 
 // firstMatch returns the tree that leads to the verdict of the first rule that matches a connection, nil if none can.

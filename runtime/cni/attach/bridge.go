@@ -10,7 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 )
 
 const errNoDevice = syscall.ENODEV

@@ -7,7 +7,7 @@ import (
 	"github.com/containernetworking/plugins/pkg/ns"
 	"github.com/vishvananda/netlink"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/host/hostnet"
 )
 
 // Check returns an error if an attachment differs from what Add created.

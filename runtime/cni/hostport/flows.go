@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"skiff/internal/conntrack"
+	"skiff/internal/host/conntrack"
 )
 
 // EndFlows ends the UDP flows that are forwarded to pods' addresses, through host ports or services. The

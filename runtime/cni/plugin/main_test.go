@@ -15,8 +15,8 @@ import (
 	"github.com/containernetworking/plugins/pkg/ns"
 	"github.com/vishvananda/netlink"
 
-	"skiff/internal/hostnet"
-	"skiff/internal/netnstest"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/host/netnstest"
 )
 
 // The test binary also serves as the plugin, if it is run with CNI's environment variables.

@@ -15,7 +15,7 @@ import (
 	"github.com/containernetworking/plugins/pkg/ns"
 	"github.com/vishvananda/netlink"
 
-	"skiff/internal/netnstest"
+	"skiff/internal/host/netnstest"
 	"skiff/runtime/cni"
 	"skiff/runtime/cni/attach"
 )

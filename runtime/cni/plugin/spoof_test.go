@@ -17,8 +17,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/hostnet"
-	"skiff/internal/netnstest"
+	"skiff/internal/host/hostnet"
+	"skiff/internal/host/netnstest"
 	"skiff/runtime/cni"
 	"skiff/test/e2e/frame"
 )

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/dirwatch"
+	"skiff/internal/files/dirwatch"
 )
 
 // Importer imports archives into the container runtime.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"syscall"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // imported records an archive's file properties and the names of its images.

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"skiff/internal/userlimit"
+	"skiff/internal/host/userlimit"
 )
 
 // Server serves a Service on a Unix socket that only root can open.

@@ -13,7 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 // Names of the configuration in a directory of Files.

@@ -14,7 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skiff/internal/imageshare"
+	"skiff/internal/protocol/imageshare"
 )
 
 // Share makes the source get what it can from other nodes. store is the node's content. peers can be nil.

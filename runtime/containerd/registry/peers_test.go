@@ -13,7 +13,7 @@ import (
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 
-	"skiff/internal/imageshare"
+	"skiff/internal/protocol/imageshare"
 )
 
 func TestStateAfter(t *testing.T) {

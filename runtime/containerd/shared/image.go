@@ -13,7 +13,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skiff/internal/imageshare"
+	"skiff/internal/protocol/imageshare"
 	"skiff/runtime/containerd/registry"
 )
 

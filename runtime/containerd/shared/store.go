@@ -23,7 +23,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skiff/internal/imageshare"
+	"skiff/internal/protocol/imageshare"
 )
 
 var errNotFound = imageshare.Errorf(http.StatusNotFound, "the node does not have this image or this part of it")

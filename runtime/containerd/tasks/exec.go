@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"skiff/internal/memory"
+	"skiff/internal/host/memory"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	corev1helpers "k8s.io/component-helpers/scheduling/corev1"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/scheduler/framework"
 )
 

@@ -16,8 +16,8 @@ import (
 	"k8s.io/dynamic-resource-allocation/cel"
 	"k8s.io/dynamic-resource-allocation/structured"
 
-	"skiff/internal/devicetaint"
-	"skiff/internal/informers"
+	"skiff/internal/kube/devicetaint"
+	"skiff/internal/kube/informers"
 	"skiff/scheduler/framework"
 )
 

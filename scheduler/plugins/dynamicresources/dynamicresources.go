@@ -24,7 +24,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/dynamic-resource-allocation/structured"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/scheduler/framework"
 )
 

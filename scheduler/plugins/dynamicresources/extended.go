@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 	"skiff/scheduler/framework"
 )
 

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	test "skiff/scheduler/framework/frameworktest"
 )
 

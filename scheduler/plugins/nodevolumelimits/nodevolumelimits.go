@@ -14,8 +14,8 @@ import (
 	"k8s.io/component-helpers/storage/volume"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/informers"
-	"skiff/internal/volumes"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/volumes"
 	"skiff/scheduler/framework"
 )
 

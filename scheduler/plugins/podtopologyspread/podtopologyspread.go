@@ -10,7 +10,7 @@ package podtopologyspread
 import (
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/scheduler/framework"
 )
 

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	test "skiff/scheduler/framework/frameworktest"
 )
 

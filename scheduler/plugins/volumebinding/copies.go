@@ -7,8 +7,8 @@ import (
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/volumeapi"
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
+	"skiff/internal/protocol/volumeapi"
 	"skiff/scheduler/framework"
 )
 

@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
 	"skiff/scheduler/framework"
 )
 

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/component-helpers/storage/volume"
 
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
 	"skiff/scheduler/framework"
 )
 

@@ -21,8 +21,8 @@ import (
 	"k8s.io/component-helpers/storage/ephemeral"
 	"k8s.io/component-helpers/storage/volume"
 
-	"skiff/internal/informers"
-	"skiff/internal/volumes"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/volumes"
 	"skiff/scheduler/framework"
 )
 

@@ -13,7 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/scheduler/framework"
 )
 

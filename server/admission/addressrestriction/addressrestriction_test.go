@@ -18,10 +18,10 @@ import (
 	networkinglisters "k8s.io/client-go/listers/networking/v1"
 	"sigs.k8s.io/yaml"
 
-	"skiff/internal/grant"
+	"skiff/internal/kube/grant"
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
-	"skiff/server/authz/node"
+	"skiff/server/auth/authz/node"
 )
 
 var operator = &user.DefaultInfo{Name: "operator"}

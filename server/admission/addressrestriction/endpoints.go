@@ -12,8 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"skiff/internal/grant"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/grant"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 func (p *Plugin) checkSlice(namespace string, old, slice *discoveryv1.EndpointSlice) error {

@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	psapi "k8s.io/pod-security-admission/api"
 
-	"skiff/internal/grant"
+	"skiff/internal/kube/grant"
 	"skiff/server/admission"
 )
 

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
 )

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
-	"skiff/internal/grant"
+	"skiff/internal/kube/grant"
 	"skiff/server/admission"
 )
 

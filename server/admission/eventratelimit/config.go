@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"skiff/internal/configfile"
+	"skiff/internal/kube/configfile"
 )
 
 // Type is the scope of a limit.

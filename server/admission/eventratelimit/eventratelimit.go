@@ -18,7 +18,7 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/lru"
 
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
 	"skiff/server/admission"
 )
 

@@ -17,8 +17,8 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/dynamic"
 
-	"skiff/internal/helmchart"
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
+	"skiff/internal/protocol/helmchart"
 	"skiff/server/admission"
 )
 

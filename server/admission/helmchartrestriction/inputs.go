@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"skiff/internal/helmchart"
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
+	"skiff/internal/protocol/helmchart"
 	"skiff/server/admission"
 )
 

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
 )

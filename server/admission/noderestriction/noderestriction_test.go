@@ -31,10 +31,10 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
-	"skiff/server/authz/node"
+	"skiff/server/auth/authz/node"
 )
 
 func meta(ns, name, uid string) metav1.ObjectMeta {

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 	"skiff/server/admission"
 )
 

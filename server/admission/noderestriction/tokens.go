@@ -14,7 +14,7 @@ import (
 	utilerrors "k8s.io/apimachinery/pkg/util/errors"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 	"skiff/server/admission"
 )
 

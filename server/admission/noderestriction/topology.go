@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 )
 
 // withoutTopology returns the labels that a node may not change. It may add those that describe for its CSI

@@ -12,7 +12,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"skiff/internal/configfile"
+	"skiff/internal/kube/configfile"
 	"skiff/server/admission/eventratelimit"
 	"skiff/server/admission/podsecurity"
 	"skiff/server/admission/resourcequota"

@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/server/admission"
 	"skiff/server/admission/addressrestriction"
 	"skiff/server/admission/alwayspullimages"
@@ -45,7 +45,7 @@ import (
 	"skiff/server/admission/storageobjectinuseprotection"
 	"skiff/server/admission/unsupportedfeaturewarning"
 	"skiff/server/admission/webhook"
-	"skiff/server/authz/node"
+	"skiff/server/auth/authz/node"
 )
 
 // row describes an admission plugin.

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
 	"skiff/server/admission/webhook"

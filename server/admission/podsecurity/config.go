@@ -17,7 +17,7 @@ import (
 	"k8s.io/pod-security-admission/admission/api/validation"
 	"k8s.io/pod-security-admission/api"
 
-	"skiff/internal/configfile"
+	"skiff/internal/kube/configfile"
 	"skiff/server/admission"
 )
 

@@ -16,8 +16,8 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/yaml"
 
-	"skiff/internal/apiclient"
-	"skiff/internal/informers"
+	"skiff/internal/kube/apiclient"
+	"skiff/internal/kube/informers"
 	"skiff/server/admission"
 	"skiff/server/admission/policy"
 	"skiff/server/api"

@@ -19,7 +19,7 @@ import (
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
 	strictjson "sigs.k8s.io/json"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 	"skiff/server/admission"
 )
 

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/server/admission"
 )
 

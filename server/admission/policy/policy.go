@@ -13,7 +13,7 @@ import (
 	"k8s.io/apiserver/pkg/admission/plugin/webhook/matchconditions"
 	"k8s.io/utils/ptr"
 
-	"skiff/server/policyexpression"
+	"skiff/server/admission/policyexpression"
 )
 
 // policy is one generation of a mutating or validating policy.

@@ -11,7 +11,7 @@ import (
 	quotav1 "k8s.io/apiserver/pkg/quota/v1"
 
 	"skiff/server/admission"
-	"skiff/server/quota"
+	"skiff/server/admission/quota"
 )
 
 // write is a write with what it uses.

@@ -8,8 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/configfile"
-	"skiff/server/quota"
+	"skiff/internal/kube/configfile"
+	"skiff/server/admission/quota"
 )
 
 // LimitedResource names what a namespace may only use if it has a quota for it.

@@ -20,7 +20,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"skiff/server/admission"
-	"skiff/server/quota"
+	"skiff/server/admission/quota"
 )
 
 // Deps are the plugin's dependencies and settings.

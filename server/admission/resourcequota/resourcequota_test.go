@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/apiclient"
+	"skiff/internal/kube/apiclient"
 	at "skiff/server/admission/admissiontest"
 	"skiff/server/admission/resourcequota"
 )

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 	"skiff/server/admission"
 	"skiff/server/admission/podrefs"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/server/registry/builtin"
 )
 

@@ -21,7 +21,7 @@ import (
 
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
-	"skiff/server/authz/bootstrap"
+	"skiff/server/auth/authz/bootstrap"
 )
 
 // installed returns the plugin in a cluster with the default roles and these objects.

@@ -28,7 +28,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
 )

@@ -10,8 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apiserver/pkg/admission/plugin/webhook/matchconditions"
 
-	"skiff/server/matchcondition"
-	"skiff/server/webhookclient"
+	"skiff/server/admission/matchcondition"
+	"skiff/server/admission/webhookclient"
 )
 
 // The types of hooks in metrics.

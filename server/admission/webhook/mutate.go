@@ -16,7 +16,7 @@ import (
 
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 	"skiff/server/admission"
 )
 

@@ -10,9 +10,9 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/server/admission"
-	"skiff/server/webhookclient"
+	"skiff/server/admission/webhookclient"
 )
 
 // Services connects to services.

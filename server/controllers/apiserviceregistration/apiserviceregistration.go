@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
 
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/apiservices"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/apiservices"
 )
 
 const (

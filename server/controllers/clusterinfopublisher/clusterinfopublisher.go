@@ -15,9 +15,9 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/clusterinfo"
+	"skiff/server/controllers/reconcile"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 	controllers "skiff/server/controllers/clusterinfopublisher"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 // build returns a controller whose server address changes after half an hour.

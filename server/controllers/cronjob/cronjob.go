@@ -25,12 +25,12 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/informers"
-	"skiff/internal/seconds"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllerref"
-	"skiff/server/reconcile/expectations"
-	"skiff/server/reconcile/jobs"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/seconds"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllerref"
+	"skiff/server/controllers/reconcile/expectations"
+	"skiff/server/controllers/reconcile/jobs"
 )
 
 // Limits per CronJob that apply regardless of its schedule and history limits.

@@ -8,7 +8,7 @@ import (
 	"github.com/robfig/cron/v3"
 	batchv1 "k8s.io/api/batch/v1"
 
-	"skiff/internal/seconds"
+	"skiff/internal/kube/seconds"
 )
 
 // schedule computes start times. Next returns the first one after the given time.

@@ -26,11 +26,11 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/identity"
-	"skiff/internal/informers"
+	"skiff/internal/kube/identity"
+	"skiff/internal/kube/informers"
 	"skiff/internal/pki"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/csr"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/csr"
 )
 
 // Reasons of a Denied condition.

@@ -18,8 +18,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"skiff/internal/pki"
+	"skiff/server/cluster/join"
 	"skiff/server/controllers/csrapproving"
-	"skiff/server/join"
 )
 
 // makeToken creates a join token that is valid for an hour and returns it as ID.SECRET.

@@ -14,9 +14,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/informers"
-	"skiff/server/reconcile/csr"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/clusterinfo"
+	"skiff/server/controllers/reconcile/csr"
 )
 
 // Keyring holds the recorded keys of nodes. API servers use it to reject node certificates for any

@@ -7,10 +7,10 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
+	"skiff/internal/kube/informers"
 	"skiff/server/controllers/csrapproving"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 func buildKeys(e controllertest.Env) ([]reconcile.Controller, error) {

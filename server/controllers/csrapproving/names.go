@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"skiff/internal/nodeutil"
-	"skiff/server/reconcile/csr"
+	"skiff/internal/kube/nodeutil"
+	"skiff/server/controllers/reconcile/csr"
 )
 
 // decideServing evaluates a request for a node's own serving certificate, which must contain only

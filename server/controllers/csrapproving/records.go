@@ -19,7 +19,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"skiff/internal/pki"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/csr"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/csr"
 )
 
 // legacySigner signs any approved request without further checks.

@@ -20,8 +20,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/server/controllers/csrsigning"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 // signer records the signed certificates.

@@ -24,12 +24,12 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllerref"
-	"skiff/server/reconcile/expectations"
-	"skiff/server/reconcile/history"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllerref"
+	"skiff/server/controllers/reconcile/expectations"
+	"skiff/server/controllers/reconcile/history"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 var gvk = appsv1.SchemeGroupVersion.WithKind("DaemonSet")

@@ -11,7 +11,7 @@ import (
 
 	schedhelpers "k8s.io/component-helpers/scheduling/corev1"
 
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // nodeFit reports whether a DaemonSet should start a pod on a node, and whether an existing pod may

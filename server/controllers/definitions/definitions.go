@@ -21,8 +21,8 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/metadata"
 
-	"skiff/internal/memory"
-	"skiff/server/reconcile"
+	"skiff/internal/host/memory"
+	"skiff/server/controllers/reconcile"
 )
 
 // APIs are the names of the optional APIs.

@@ -25,10 +25,10 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllerref"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllerref"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 var gvk = appsv1.SchemeGroupVersion.WithKind("Deployment")

@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"skiff/server/controllers/deployment"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 	"skiff/server/controllers/replicaset"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
 )
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // Annotations of Deployments and ReplicaSets.

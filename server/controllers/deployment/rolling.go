@@ -7,7 +7,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // rollingUpdate performs one step of a rolling update. It scales up first, then down.

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"skiff/server/controllers/devicetainteviction"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 	"skiff/server/controllers/resourceclaim"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
 )
 
 // build includes the controller of claims, which reserves them for the scripts' pods.

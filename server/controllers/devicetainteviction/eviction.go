@@ -12,9 +12,9 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/devicetaint"
-	"skiff/internal/seconds"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/devicetaint"
+	"skiff/internal/kube/seconds"
+	"skiff/server/controllers/reconcile"
 )
 
 // eviction says whether, when and why a pod has to be evicted.

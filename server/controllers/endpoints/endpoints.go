@@ -18,10 +18,10 @@ import (
 	"k8s.io/client-go/tools/record"
 	libutil "k8s.io/endpointslice/util"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/expectations"
-	"skiff/server/reconcile/services"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/expectations"
+	"skiff/server/controllers/reconcile/services"
 )
 
 const (

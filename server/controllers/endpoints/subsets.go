@@ -12,7 +12,7 @@ import (
 	libutil "k8s.io/endpointslice/util"
 	utilnet "k8s.io/utils/net"
 
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // maxCapacity is the maximum number of addresses in an Endpoints object.

@@ -21,11 +21,11 @@ import (
 	"k8s.io/endpointslice/topologycache"
 	libutil "k8s.io/endpointslice/util"
 
-	"skiff/internal/informers"
-	"skiff/internal/nodeutil"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/expectations"
-	"skiff/server/reconcile/services"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/nodeutil"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/expectations"
+	"skiff/server/controllers/reconcile/services"
 )
 
 // name is the value of the slices' managed-by label.

@@ -6,8 +6,8 @@ import (
 
 	"skiff/server/controllers/endpoints"
 	"skiff/server/controllers/endpointslice"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {

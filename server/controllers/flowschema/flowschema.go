@@ -19,8 +19,8 @@ import (
 	flowcontrollisters "k8s.io/client-go/listers/flowcontrol/v1"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
 )
 
 // New returns the controllers of both kinds. Their keys are object names.

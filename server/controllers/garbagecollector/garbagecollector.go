@@ -31,7 +31,7 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // Config contains the collector's dependencies.

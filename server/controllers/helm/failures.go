@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"skiff/internal/helmchart"
-	"skiff/server/reconcile"
+	"skiff/internal/protocol/helmchart"
+	"skiff/server/controllers/reconcile"
 )
 
 const (

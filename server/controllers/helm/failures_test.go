@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"skiff/internal/helmchart"
+	"skiff/internal/protocol/helmchart"
 )
 
 func TestBackoff(t *testing.T) {

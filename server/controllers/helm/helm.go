@@ -23,9 +23,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
-	"skiff/internal/helmchart"
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/helmchart"
+	"skiff/server/controllers/reconcile"
 )
 
 // Helm does the work on releases. Process is the implementation.

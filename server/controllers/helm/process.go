@@ -14,7 +14,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
 
-	"skiff/internal/helmchart"
+	"skiff/internal/protocol/helmchart"
 )
 
 // Process runs Helm as a child process. The child gets no credentials, but one connection to the API, on which

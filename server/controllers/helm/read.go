@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/helmchart"
-	"skiff/server/reconcile"
+	"skiff/internal/protocol/helmchart"
+	"skiff/server/controllers/reconcile"
 )
 
 // get reads the object with a key, and reports whether it exists.

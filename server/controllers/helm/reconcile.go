@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/helmchart"
-	"skiff/server/reconcile"
+	"skiff/internal/protocol/helmchart"
+	"skiff/server/controllers/reconcile"
 )
 
 // finalizer keeps a chart until its release is removed.

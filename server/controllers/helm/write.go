@@ -14,9 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"skiff/internal/helmchart"
 	"skiff/internal/printable"
-	"skiff/server/reconcile"
+	"skiff/internal/protocol/helmchart"
+	"skiff/server/controllers/reconcile"
 )
 
 const (

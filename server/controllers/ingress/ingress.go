@@ -19,11 +19,11 @@ import (
 	"k8s.io/utils/clock"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"skiff/internal/informers"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/ingressconfig"
 	"skiff/server/controllers/ingress/certificates"
 	"skiff/server/controllers/ingress/translate"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // ClassName is the name of the IngressClass, and of the GatewayClass, that Skiff creates.

@@ -14,11 +14,11 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"skiff/internal/grant"
-	"skiff/internal/ingressconfig"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/grant"
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/ingressconfig"
 	"skiff/server/controllers/ingress/translate"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // NodeLabel chooses the nodes that run the proxy, whatever its value. If none has it, the servers do. A node cannot set it

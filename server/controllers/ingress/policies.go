@@ -10,10 +10,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/identity"
-	"skiff/internal/informers"
+	"skiff/internal/kube/identity"
+	"skiff/internal/kube/informers"
 	"skiff/server/controllers/ingress/translate"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // policyPatience is how long the nodes keep their configuration while a kind of policy cannot be read.

@@ -13,10 +13,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/grant"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/grant"
+	"skiff/internal/protocol/ingressconfig"
 	"skiff/server/controllers/ingress/translate"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 const managedByLabel, managedBy = ingressconfig.ManagedByLabel, ingressconfig.ManagedBy

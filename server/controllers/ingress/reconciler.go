@@ -10,11 +10,11 @@ import (
 	"k8s.io/client-go/tools/cache"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"skiff/internal/informers"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/ingressconfig"
 	"skiff/server/controllers/ingress/certificates"
 	"skiff/server/controllers/ingress/translate"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // key is the only key, because any object can conflict with any other one.

@@ -12,7 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/server/reconcile/services"
+	"skiff/server/controllers/reconcile/services"
 )
 
 // addressesAnnotation asks for addresses of a load balancer. Skiff and MetalLB both understand it.

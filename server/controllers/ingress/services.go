@@ -19,10 +19,10 @@ import (
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 	"skiff/server/controllers/ingress/translate"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/services"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/services"
 )
 
 var ingressPorts = []uint16{translate.HTTPPort, translate.HTTPSPort}

@@ -17,7 +17,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"skiff/server/controllers/ingress/translate"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // writeStatuses writes those that have changed. before is the previous output, if any.

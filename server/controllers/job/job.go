@@ -29,12 +29,12 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllerref"
-	"skiff/server/reconcile/expectations"
-	"skiff/server/reconcile/jobs"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllerref"
+	"skiff/server/controllers/reconcile/expectations"
+	"skiff/server/controllers/reconcile/jobs"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 var gvk = batchv1.SchemeGroupVersion.WithKind("Job")

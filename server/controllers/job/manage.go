@@ -12,7 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // burst is the maximum number of pods that one reconcile deletes.

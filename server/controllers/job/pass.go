@@ -12,8 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/seconds"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/seconds"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // syncState is the state of a job and its pods during a reconcile.

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // maxUncounted is the maximum number of pods that are listed in the status at a time.

@@ -24,9 +24,9 @@ import (
 	discoverylisters "k8s.io/client-go/listers/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/services"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/services"
 )
 
 // Namespace and Name identify the service.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"skiff/server/controllers/kubedns"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 func at(addresses ...string) controllertest.Build {

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/grant"
+	"skiff/internal/kube/grant"
 	"skiff/proxy/service"
 )
 

@@ -28,10 +28,10 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/grant"
-	"skiff/internal/informers"
+	"skiff/internal/kube/grant"
+	"skiff/internal/kube/informers"
 	"skiff/proxy/service"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // Config configures the controller.

@@ -11,8 +11,8 @@ import (
 
 	"skiff/proxy/service"
 	"skiff/server/controllers/loadbalancer"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 func build(disabled bool, ranges ...string) controllertest.Build {

@@ -8,11 +8,11 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/grant"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/grant"
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/clusterinfo"
 	"skiff/proxy/service"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // maxPortStatuses limits the number of addresses times the number of ports in a service's status, so

@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/grant"
+	"skiff/internal/kube/grant"
 	"skiff/proxy/service"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/grant"
+	"skiff/internal/kube/grant"
 )
 
 // The annotations with which a service chooses its addresses. Skiff's come first, then MetalLB's

@@ -9,7 +9,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"skiff/proxy/service"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // The indexes of the shared informers. Those by port have keys like "80/TCP".

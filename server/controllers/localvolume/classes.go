@@ -15,9 +15,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/informers"
-	"skiff/internal/volumeapi"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/server/controllers/reconcile"
 )
 
 const (

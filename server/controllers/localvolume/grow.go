@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/volumeapi"
-	"skiff/server/reconcile"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/server/controllers/reconcile"
 )
 
 // grow gives a volume the size that its claim requests.

@@ -18,9 +18,9 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/component-helpers/storage/volume"
 
-	"skiff/internal/informers"
-	"skiff/internal/volumeapi"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/server/controllers/reconcile"
 )
 
 // Provisioner is the provisioner of the built-in storage class.

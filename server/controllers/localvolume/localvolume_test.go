@@ -15,10 +15,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/record"
 
-	"skiff/internal/volumeapi"
+	"skiff/internal/protocol/volumeapi"
 	"skiff/server/controllers/localvolume"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 // nodes are fake nodes. "small" refuses all volumes, "far" is not connected, "old" has no trash, and that of "full" is full

@@ -18,9 +18,9 @@ import (
 	"k8s.io/component-helpers/storage/volume"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/volumeapi"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/nodes"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/nodes"
 )
 
 // The time between attempts while a node copies a volume, while it cannot create one, and

@@ -10,10 +10,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/volumeapi"
-	"skiff/internal/volumes"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/nodes"
+	"skiff/internal/kube/volumes"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/nodes"
 )
 
 // A pod that is deleted by force leaves its claim at once, but its containers may need some time to stop. Only after

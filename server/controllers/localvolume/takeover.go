@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/component-helpers/storage/volume"
 
-	"skiff/internal/volumeapi"
-	"skiff/server/reconcile"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/server/controllers/reconcile"
 )
 
 func isOfK3s(v *corev1.PersistentVolume) bool {

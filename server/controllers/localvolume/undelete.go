@@ -9,9 +9,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"skiff/internal/nodeutil"
-	"skiff/internal/volumeapi"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/server/controllers/reconcile"
 )
 
 // diskPoll is the time between requests to a node on which a disk is missing.

@@ -4,10 +4,10 @@ import (
 	"testing"
 
 	"skiff/server/controllers/namespace"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 	"skiff/server/controllers/rootcacertpublisher"
 	"skiff/server/controllers/serviceaccount"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
 )
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {

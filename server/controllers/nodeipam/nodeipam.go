@@ -29,8 +29,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
 )
 
 // Config configures the address ranges.

@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 )
 
 // probation is the age from which a node keeps its block even if it stops reporting and other nodes

@@ -26,10 +26,10 @@ import (
 	nodehelpers "k8s.io/component-helpers/node/util"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/internal/nodeutil"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/nodeutil"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // Config configures the grace periods. Zero means upstream's default.

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 )
 
 // conditionTaints maps node conditions to taints.

@@ -4,7 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 )
 
 // zoneState determines whether pods are evicted from unready nodes. If many nodes are unready at

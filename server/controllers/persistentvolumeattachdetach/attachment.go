@@ -14,10 +14,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/identity"
-	"skiff/internal/volumes"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/identity"
+	"skiff/internal/kube/volumes"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // volumeName returns the name of a volume in the status of nodes.

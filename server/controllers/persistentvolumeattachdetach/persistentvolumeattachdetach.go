@@ -27,11 +27,11 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/informers"
-	"skiff/internal/nodeutil"
-	"skiff/internal/volumes"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/kube/volumes"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // maxWaitForUnmount is how long a volume stays attached to a node that is not ready and has not confirmed

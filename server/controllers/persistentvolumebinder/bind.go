@@ -10,9 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/component-helpers/storage/volume"
 
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/claims"
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/claims"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // preResizeCapacity is the size that a volume's file system still has after the volume has grown.

@@ -10,9 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/component-helpers/storage/volume"
 
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/expectations"
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/expectations"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // mayExist replaces upstream's "Data on the volume is lost!", which makes people give up data that is still on its disk.

@@ -13,8 +13,8 @@ import (
 	"k8s.io/component-helpers/storage/volume"
 	"k8s.io/utils/clock"
 
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // placementInterval is the time between attempts to get a volume on the node of a pod.

@@ -12,7 +12,7 @@ import (
 	"k8s.io/component-helpers/storage/volume"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
 )
 
 // findVolume returns the volume that is reserved for the claim, or else the best one that is

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/clock"
 
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 const (

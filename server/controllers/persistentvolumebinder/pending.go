@@ -7,7 +7,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/component-helpers/storage/volume"
 
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // byWish is an index of the pending claims by what they wait for.

@@ -28,11 +28,11 @@ import (
 	"k8s.io/component-helpers/storage/volume"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/internal/volumes"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/expectations"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/volumes"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/expectations"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 type reconciler struct {

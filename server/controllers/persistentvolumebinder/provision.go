@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/component-helpers/storage/volume"
 
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/nodes"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/nodes"
 )
 
 // inTree is the prefix of provisioners that were part of Kubernetes.

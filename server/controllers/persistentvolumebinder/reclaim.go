@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/component-helpers/storage/volume"
 
-	"skiff/internal/volumes"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/volumes"
+	"skiff/server/controllers/reconcile"
 )
 
 // release handles a volume whose claim was deleted, according to its reclaim policy.

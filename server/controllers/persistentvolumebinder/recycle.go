@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 const (

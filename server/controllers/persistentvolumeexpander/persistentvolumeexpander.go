@@ -11,8 +11,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
 )
 
 // New returns the controller.

@@ -21,7 +21,7 @@ import (
 	externalv1beta1 "k8s.io/metrics/pkg/apis/external_metrics/v1beta1"
 	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
 )
 
 // Metrics provides the current values of metrics, in thousandths.

@@ -21,10 +21,10 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/internal/nodeutil"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/nodeutil"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // Keys are node names with the prefix nodeKey, pod keys, or terminatedKey.

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"skiff/server/controllers/pvcprotection"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {

@@ -11,9 +11,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/component-helpers/storage/ephemeral"
 
-	"skiff/internal/volumes"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/volumes"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // release removes the finalizer from the deleted claims of a namespace that no pod uses.

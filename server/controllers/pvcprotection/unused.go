@@ -9,9 +9,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/claims"
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/claims"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // unusedDelay is the time after which the status says that a claim is unused. A restarted pod uses it

@@ -14,7 +14,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/server/reconcile/controllerref"
+	"skiff/server/controllers/reconcile/controllerref"
 )
 
 // adapter abstracts the differences between ReplicaSets and ReplicationControllers. Returned

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // syncClaim removes the reservations of pods that are done. Without reservations, it deallocates the

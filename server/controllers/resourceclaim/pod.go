@@ -17,8 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/rand"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // syncPod creates the pod's claims from their templates, and records their names in its status.

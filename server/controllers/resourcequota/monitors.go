@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/server/quota"
-	"skiff/server/reconcile"
+	"skiff/server/admission/quota"
+	"skiff/server/controllers/reconcile"
 )
 
 // monitors queue a namespace when the objects that its quotas limit change. A resource is only

@@ -25,9 +25,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/server/quota"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/server/admission/quota"
+	"skiff/server/controllers/reconcile"
 )
 
 const (

@@ -3,9 +3,9 @@ package resourcequota_test
 import (
 	"testing"
 
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 	"skiff/server/controllers/resourcequota"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
 )
 
 // The tests of the admission plugin compare the controller's counts for all kinds with its own.

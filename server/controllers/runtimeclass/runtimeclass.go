@@ -17,9 +17,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
-	"skiff/internal/informers"
-	"skiff/internal/ociruntime"
-	"skiff/server/reconcile"
+	"skiff/internal/host/ociruntime"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
 )
 
 // labelPrefix and the name of a runtime's handler are the label of nodes with that runtime.

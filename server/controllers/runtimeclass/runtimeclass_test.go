@@ -3,9 +3,9 @@ package runtimeclass_test
 import (
 	"testing"
 
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 	"skiff/server/controllers/runtimeclass"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
 )
 
 func TestScripts(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/identity"
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/identity"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
 )
 
 // NewForControllers returns the controller that creates the ServiceAccounts with these names in kube-system, which

@@ -22,9 +22,9 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/identity"
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/identity"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
 )
 
 // Config configures the content of the Secrets.

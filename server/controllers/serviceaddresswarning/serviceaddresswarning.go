@@ -22,12 +22,12 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/grant"
-	"skiff/internal/informers"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/grant"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/clusterinfo"
 	"skiff/proxy/service"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // Config contains the same ranges and ports that the nodes use.

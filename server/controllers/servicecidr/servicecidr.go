@@ -21,10 +21,10 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/identity"
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/identity"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/clusterinfo"
+	"skiff/server/controllers/reconcile"
 )
 
 const (

@@ -4,9 +4,9 @@ import (
 	"net/netip"
 	"testing"
 
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 	"skiff/server/controllers/servicecidr"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
 )
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {

@@ -10,8 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/server/reconcile/history"
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile/history"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // parentNameAndOrdinal splits a pod's name into the StatefulSet's name and the ordinal. The ordinal

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 type definition = apiextensionsv1.CustomResourceDefinition

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 const (

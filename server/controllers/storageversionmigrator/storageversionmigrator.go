@@ -22,7 +22,7 @@ import (
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 type migration = svmv1.StorageVersionMigration

@@ -12,9 +12,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/server/join"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/server/cluster/join"
+	"skiff/server/controllers/reconcile"
 )
 
 // New returns the controller. Its keys are those of Secrets. It watches only join tokens, so that

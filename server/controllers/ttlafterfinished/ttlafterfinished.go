@@ -15,9 +15,9 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/jobs"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/jobs"
 )
 
 // New returns the controller.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 	"skiff/internal/order"
 	"skiff/internal/release"
 	"skiff/internal/upgrade"

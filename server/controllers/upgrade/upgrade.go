@@ -21,11 +21,11 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/nodeutil"
 	"skiff/internal/release"
 	"skiff/internal/upgrade"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // Cluster is what the controller needs besides the API.

@@ -3,9 +3,9 @@ package vacprotection_test
 import (
 	"testing"
 
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 	"skiff/server/controllers/vacprotection"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
 )
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {

@@ -17,9 +17,9 @@ import (
 	listers "k8s.io/client-go/listers/admissionregistration/v1"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/server/policyexpression"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/server/admission/policyexpression"
+	"skiff/server/controllers/reconcile"
 )
 
 // New returns the controller. Its keys are the names of policies.

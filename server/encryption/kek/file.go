@@ -10,7 +10,7 @@ import (
 	"os"
 	"strings"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // Config configures where a server stores its copy of the key, and how it protects it.

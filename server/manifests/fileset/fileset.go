@@ -19,7 +19,7 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/store"
 )
 

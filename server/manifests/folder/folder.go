@@ -27,8 +27,8 @@ import (
 	"sync"
 	"time"
 
-	"skiff/internal/datadir"
-	"skiff/internal/dirwatch"
+	"skiff/internal/files/datadir"
+	"skiff/internal/files/dirwatch"
 	"skiff/server/manifests/fileset"
 	"skiff/store"
 )

@@ -6,8 +6,8 @@ import (
 	"path"
 	"path/filepath"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/datadir"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/datadir"
 )
 
 // memory is what a server saw in its folders last time. It is on the server's disk, with the files,

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/datadir"
-	"skiff/internal/dirwatch"
+	"skiff/internal/files/datadir"
+	"skiff/internal/files/dirwatch"
 	"skiff/server/manifests/fileset"
 )
 

@@ -4,7 +4,7 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/defaults"
+	"skiff/internal/kube/defaults"
 )
 
 func defaultValidatingWebhook(w *admissionv1.ValidatingWebhook) {

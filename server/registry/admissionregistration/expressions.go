@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/cel"
 
-	"skiff/server/policyexpression"
+	"skiff/server/admission/policyexpression"
 )
 
 // expression is an expression of a policy.

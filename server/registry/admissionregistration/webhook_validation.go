@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/cel"
 
-	"skiff/server/matchcondition"
+	"skiff/server/admission/matchcondition"
 	"skiff/server/registry/check"
 )
 

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"skiff/internal/defaults"
+	"skiff/internal/kube/defaults"
 	"skiff/server/registry"
 	"skiff/server/registry/podspec"
 	"skiff/server/registry/table"

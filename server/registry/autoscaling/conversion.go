@@ -10,10 +10,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"skiff/internal/quantity"
+	"skiff/internal/kube/quantity"
+	"skiff/server/api/weight"
 	"skiff/server/registry"
 	"skiff/server/registry/errorvalue"
-	"skiff/server/weight"
 )
 
 // Annotations of v1 objects for fields that only v2 has.

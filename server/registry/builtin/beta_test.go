@@ -23,7 +23,7 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/yaml"
 
-	"skiff/internal/apiclient"
+	"skiff/internal/kube/apiclient"
 	"skiff/server/api"
 	"skiff/server/registry"
 	"skiff/store/storetest"

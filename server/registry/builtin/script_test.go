@@ -14,12 +14,12 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes"
 
-	"skiff/internal/apiclient"
-	"skiff/internal/informers"
+	"skiff/internal/kube/apiclient"
+	"skiff/internal/kube/informers"
 	"skiff/server/admission/plugins"
 	"skiff/server/api"
 	"skiff/server/api/apitest"
-	"skiff/server/authn/token"
+	"skiff/server/auth/authn/token"
 	"skiff/server/registry/core"
 	"skiff/store/storetest"
 )

@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"skiff/server/api/websocket"
 	"skiff/server/registry"
-	"skiff/server/websocket"
 )
 
 // podLog serves pods/log.

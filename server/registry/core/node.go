@@ -12,8 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"skiff/internal/defaults"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/defaults"
+	"skiff/internal/kube/nodeutil"
 	"skiff/server/registry"
 	"skiff/server/registry/table"
 )

@@ -20,7 +20,7 @@ import (
 	netutils "k8s.io/utils/net"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
 	"skiff/server/registry/errorvalue"
 	"skiff/server/registry/podspec"
 )

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/defaults"
+	"skiff/internal/kube/defaults"
 	"skiff/server/registry"
 	"skiff/server/registry/check"
 	"skiff/server/registry/podspec"

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/warning"
 
-	"skiff/internal/defaults"
+	"skiff/internal/kube/defaults"
 	"skiff/server/registry"
 	"skiff/server/registry/podspec"
 )

@@ -3,7 +3,7 @@ package core
 import (
 	"context"
 
-	"skiff/internal/defaults"
+	"skiff/internal/kube/defaults"
 	"skiff/server/registry"
 	"skiff/server/registry/podspec"
 	"skiff/server/registry/table"

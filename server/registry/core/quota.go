@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"skiff/internal/defaults"
+	"skiff/internal/kube/defaults"
 	"skiff/server/registry"
 	"skiff/server/registry/errorvalue"
 	"skiff/server/registry/podspec"

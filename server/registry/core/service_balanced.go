@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"skiff/internal/grant"
+	"skiff/internal/kube/grant"
 	"skiff/server/registry"
 )
 

@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/grant"
+	"skiff/internal/kube/grant"
 	"skiff/server/registry/core"
 )
 

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
 
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
 	"skiff/server/registry"
 )
 

@@ -11,7 +11,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
 
-	"skiff/internal/resourcemetrics"
+	"skiff/internal/protocol/resourcemetrics"
 	"skiff/server/registry"
 	"skiff/server/registry/core"
 	"skiff/server/registry/table"

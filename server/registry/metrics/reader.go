@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"skiff/internal/resourcemetrics"
+	"skiff/internal/protocol/resourcemetrics"
 	"skiff/server/registry"
 )
 

@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"skiff/server/weight"
+	"skiff/server/api/weight"
 )
 
 const (

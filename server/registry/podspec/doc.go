@@ -1,5 +1,5 @@
 // Package podspec validates pod specs and pod templates for pods and all workload kinds,
-// and drops the fields of disabled features. Package internal/defaults sets their defaults.
+// and drops the fields of disabled features. Package internal/kube/defaults sets their defaults.
 //
 // The rules are those of Kubernetes v1.37 with its default feature gates: features that are
 // on by default are enabled, and alpha features are disabled. Their fields are dropped from

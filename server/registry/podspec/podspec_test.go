@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"skiff/internal/defaults"
+	"skiff/internal/kube/defaults"
 )
 
 // Package core tests validation and defaults with golden files that were compared with upstream.

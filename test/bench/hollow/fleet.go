@@ -22,7 +22,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"skiff/agent/tunnel"
-	"skiff/internal/apiclient"
+	"skiff/internal/kube/apiclient"
 	"skiff/internal/pki"
 )
 

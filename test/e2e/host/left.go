@@ -9,7 +9,7 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/runtime/instance"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
 )
 
 // shownLog is the number of bytes of its log that a failed test shows.

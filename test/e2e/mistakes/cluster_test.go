@@ -13,7 +13,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 	"skiff/test/e2e/host"
 	model "skiff/test/mistakes"
 )

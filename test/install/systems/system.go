@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"skiff/runtime/payload"
+	"skiff/internal/programs"
 	"skiff/test/e2e/host"
 )
 
@@ -51,11 +51,11 @@ func New(t testing.TB, cfg Config) *System {
 	s := &System{t: t, Host: host.New(t, host.Config{Network: cfg.Network, NodeName: cfg.Name, DiskSize: diskSize})}
 	s.dir = s.DataDir
 	s.Root, s.console = filepath.Join(s.dir, "root"), filepath.Join(s.dir, "console")
-	programs, err := payload.Stage(s.dir, "runc")
+	staged, err := programs.Stage(s.dir, "runc")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.runc = filepath.Join(programs, "runc")
+	s.runc = filepath.Join(staged, "runc")
 	unpack(t, cfg.Distribution, s.Root)
 	if err := errors.Join(s.writeSpec(cfg.Name), os.WriteFile(filepath.Join(s.Root, "etc/hostname"), []byte(cfg.Name+"\n"), 0o644)); err != nil {
 		t.Fatal(err)

@@ -23,7 +23,7 @@ import (
 	configv1 "k8s.io/kubelet/config/v1"
 	providerv1 "k8s.io/kubelet/pkg/apis/credentialprovider/v1"
 
-	"skiff/internal/configfile"
+	"skiff/internal/kube/configfile"
 )
 
 // Providers are the plugins of a node. It is safe for concurrent use.

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/podfile"
+	"skiff/internal/files/podfile"
 )
 
 // maxDepth limits the levels of directories, because two files are open for each of them.

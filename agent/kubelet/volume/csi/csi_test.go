@@ -19,7 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/agent/kubelet/volume"
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 )
 
 const podsOf = "/var/lib/kubelet/pods/"

@@ -21,7 +21,7 @@ import (
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 )
 
 const (

@@ -27,7 +27,7 @@ import (
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/volume"
 	"skiff/agent/kubelet/volume/volumetest"
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
 )
 
 // fakeDriver is a CSI driver that records its calls, and creates files instead of mounts.

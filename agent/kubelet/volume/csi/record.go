@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/kubelet/volume"
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
 )
 
 const (

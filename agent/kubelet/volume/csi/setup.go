@@ -16,7 +16,7 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/volume"
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
 )
 
 // request is a volume of a pod while it is set up.

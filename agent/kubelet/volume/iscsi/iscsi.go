@@ -22,7 +22,7 @@ import (
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/volume"
 	"skiff/agent/kubelet/volume/iscsi/initiator"
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
 )
 
 const mountName = "mount"

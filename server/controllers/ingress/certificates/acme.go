@@ -18,10 +18,10 @@ import (
 	"k8s.io/client-go/util/keyutil"
 	"k8s.io/client-go/util/retry"
 
-	"skiff/internal/ingressconfig"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/ingressconfig"
 	"skiff/internal/version"
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // accountSecret has the key of the ACME account. Nodes cannot read it.

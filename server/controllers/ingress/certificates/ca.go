@@ -16,9 +16,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/ingressconfig"
 	"skiff/internal/pki"
-	"skiff/server/reconcile"
+	"skiff/internal/protocol/ingressconfig"
+	"skiff/server/controllers/reconcile"
 )
 
 // CASecret is the TLS Secret with the CA for hosts. It is created when it is first needed, and users can replace it. It is

@@ -20,8 +20,8 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/ingressconfig"
-	"skiff/server/reconcile"
+	"skiff/internal/protocol/ingressconfig"
+	"skiff/server/controllers/reconcile"
 )
 
 // Annotations of the Secrets with the certificates.

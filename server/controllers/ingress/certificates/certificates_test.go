@@ -10,10 +10,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/identity"
-	"skiff/internal/ingressconfig"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
+	"skiff/internal/kube/identity"
+	"skiff/internal/protocol/ingressconfig"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 // TestOwnCA follows a certificate through its renewals. test/e2e has the orders from an ACME server.

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
-	"skiff/server/reconcile"
+	"skiff/server/controllers/reconcile"
 )
 
 // authorityName begins the name of a CA that this package has made.

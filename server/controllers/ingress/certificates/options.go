@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"skiff/server/externalhttp"
+	"skiff/internal/network/externalhttp"
 )
 
 // LetsEncrypt is the directory of the default CA.

@@ -14,9 +14,9 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/ingressconfig"
 	"skiff/internal/pki"
-	"skiff/server/reconcile"
+	"skiff/internal/protocol/ingressconfig"
+	"skiff/server/controllers/reconcile"
 )
 
 // propagationDelay is the time that the nodes have to learn of a challenge. The leader cannot ask them, because they may be behind NAT.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // annotationPrefix is that of ingress-nginx, whose annotations most charts and guides use.

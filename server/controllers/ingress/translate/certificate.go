@@ -11,7 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // ServeWithoutAnnotation lists the annotations of an object, and the policies for it as KIND/NAME, that may have no effect

@@ -7,7 +7,7 @@ import (
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // grpcRule translates a rule like one of an HTTPRoute, because a call is a request for /SERVICE/METHOD over HTTP/2.

@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 func (c *ruleContext) httpRule(from gatewayv1.HTTPRouteRule) ingressconfig.Route {

@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"regexp/syntax"
 
-	"skiff/internal/grant"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/grant"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // Limits for each namespace. Its configuration has to fit into a Secret, and into the memory of a small node.

@@ -19,8 +19,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"skiff/internal/grant"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/kube/grant"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // The names by which classes choose the built-in proxy.

@@ -24,8 +24,8 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 	"sigs.k8s.io/yaml"
 
-	"skiff/internal/ingressconfig"
-	"skiff/server/reconcile/controllertest"
+	"skiff/internal/protocol/ingressconfig"
+	"skiff/server/controllers/reconcile/controllertest"
 )
 
 var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -26,7 +26,7 @@ function currentContext(text: string) {
   }
 }
 
-/** Makes the token that server/authn/proof.go describes. */
+/** Makes the token that server/auth/authn/proof.go describes. */
 async function prove(certificateData: string, keyData: string, expires: number): Promise<string> {
   try {
     const x5c = blocks(certificateData)

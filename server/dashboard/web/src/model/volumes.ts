@@ -16,7 +16,7 @@ export interface LocalVolume {
 
 export type Fate = "stays" | "empty" | "retained" | "trash" | "erased" | "provisioner" | "unknown";
 
-/** Reports whether a claim is that of a generic ephemeral volume, by the rule in internal/volumeapi. */
+/** Reports whether a claim is that of a generic ephemeral volume, by the rule in internal/protocol/volumeapi. */
 export const isEphemeral = ({ metadata: { name, ownerReferences } }: Obj) =>
   !!ownerReferences?.some(
     (o) => o.controller && o.kind === "Pod" && name.startsWith(`${o.name}-`) && !name.endsWith(`-${o.name}`),

@@ -1,0 +1,89 @@
+// Package distribution finds nodes of other Kubernetes distributions on the box. Two nodes on one
+// box use the same cgroups, kernel rules and directories.
+package distribution
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"skiff/internal/host/process"
+)
+
+// Distribution is a Kubernetes distribution.
+type Distribution struct {
+	Name string
+	// processes are the names of its node agent's process.
+	processes []string
+	// Data exists as long as the distribution is installed, and Remove is the command that removes it,
+	// with what that costs.
+	Data, Remove string
+}
+
+const deletesData = ", which deletes its cluster and may delete its volumes: copy those elsewhere first"
+
+// All lists the other distributions.
+var All = []Distribution{
+	{"k3s", []string{"k3s", "k3s-server", "k3s-agent"}, "/var/lib/rancher/k3s", "k3s-uninstall.sh (on an agent k3s-agent-uninstall.sh), which deletes its volumes: move /var/lib/rancher/k3s/storage away first"},
+	{"RKE2", []string{"rke2"}, "/var/lib/rancher/rke2", "rke2-uninstall.sh" + deletesData},
+	{"k0s", []string{"k0s"}, "/var/lib/k0s", "k0s stop; k0s reset" + deletesData},
+	{"MicroK8s", []string{"kubelite"}, "/var/snap/microk8s", "snap remove --purge microk8s" + deletesData},
+	{"a kubelet", []string{"kubelet"}, "/etc/kubernetes/kubelet.conf", "kubeadm reset" + deletesData},
+}
+
+// volumesDir is the directory in Data that may be left for Skiff to take over. Only k3s has one.
+const volumesDir = "storage"
+
+// Installed reports whether the distribution is installed on the box.
+func (d Distribution) Installed() bool {
+	if _, err := os.Stat(d.Data); err != nil {
+		return false
+	}
+	entries, _ := os.ReadDir(d.Data) // fails for a file, or without root
+	return len(entries) != 1 || entries[0].Name() != volumesDir
+}
+
+// Exists reports whether a node of another distribution runs on this box, or is installed. Its pods have
+// the same parent cgroup as Skiff's.
+func Exists() bool {
+	running, err := Running(Network)
+	return err != nil || running != nil || slices.ContainsFunc(All, Distribution.Installed)
+}
+
+// Process is a running node agent of another distribution.
+type Process struct {
+	Name, PID string
+	Of        Distribution
+}
+
+// Namespace is a kind of namespace, as in /proc/PID/ns.
+type Namespace string
+
+// The namespaces in which nodes interfere with each other.
+const (
+	Network Namespace = "net"
+	Mount   Namespace = "mnt"
+)
+
+// Running returns a node agent that runs in this process's namespace of the given kind, nil if there
+// is none. One in a container has its own namespaces, and does not interfere.
+func Running(kind Namespace) (*Process, error) {
+	own, err := os.Readlink("/proc/thread-self/ns/" + string(kind))
+	if err != nil {
+		return nil, err
+	}
+	paths, _ := filepath.Glob("/proc/[0-9]*/comm") // cannot fail
+	for _, path := range paths {
+		b, err := os.ReadFile(path)
+		name := strings.TrimSpace(string(b))
+		i := slices.IndexFunc(All, func(d Distribution) bool { return slices.Contains(d.processes, name) })
+		if err != nil || i < 0 || !process.OfSystem(filepath.Dir(path)) {
+			continue
+		}
+		if ns, err := os.Readlink(filepath.Join(filepath.Dir(path), "ns", string(kind))); err == nil && ns == own {
+			return &Process{Name: name, PID: strings.Split(path, "/")[2], Of: All[i]}, nil
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,15 @@
+// Package programs embeds the executables that skiff needs, compressed, and extracts them to disk:
+//
+//	runc, container-monitor         run containers
+//	containerd-shim-runc-v2         runs those of other runtimes, and of the clients of containerd's socket
+//	skiff-cni                       the built-in CNI plugin
+//	kubectl                         runs as `skiff kubectl`, and as Helm
+//	pause                           the program in the pause image
+//
+// scripts/payload builds them from the versions in go.mod, runc with the patches in runtime/runc, and writes them to
+// files/<GOARCH>/, which is not under version control. Without these files the package still compiles, but Available and
+// Stage return ErrMissing.
+//
+//	dir, err := programs.Stage(filepath.Join(dataDir, "bin"), programs.Runc, programs.Monitor, programs.CNI)
+//	runc := filepath.Join(dir, programs.Runc)
+package programs

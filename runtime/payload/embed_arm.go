@@ -1,8 +1,0 @@
-package payload
-
-import "embed"
-
-//go:embed files/arm
-var embedded embed.FS
-
-const filesDir = "files/arm"
