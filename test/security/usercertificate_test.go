@@ -13,7 +13,7 @@ import (
 var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
 
 // TestUserCertificate follows the instructions in docs/authentication.md to issue a certificate for
-// a user.
+// a user, and to give them a namespace.
 func TestUserCertificate(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/authentication.md")
@@ -24,10 +24,10 @@ func TestUserCertificate(t *testing.T) {
 	h.Start("--disable-agent")
 	script := fmt.Sprintf("set -e; cd %s; skiff() { %s \"$@\"; }; kubectl() { skiff kubectl \"$@\"; }\n", t.TempDir(), h.Binary)
 	for _, block := range shellBlock.FindAllSubmatch(page, -1) {
-		script += string(block[1])
+		script += "(\n" + string(block[1]) + ")\n" // the administrator and the user do not share a shell
 	}
 	script = strings.ReplaceAll(script, "https://SERVER:6443", h.URL())
-	r := h.Run("bash", "-c", script+"kubectl auth whoami; kubectl get pods; kubectl get secrets")
+	r := h.Run("bash", "-c", script+"export KUBECONFIG=alice.yaml; kubectl auth whoami; kubectl get pods; kubectl -n team create configmap mine; kubectl get secrets")
 	if !regexp.MustCompile(`Username +alice\n`).MatchString(r.Stdout) || !strings.Contains(r.Stderr, "No resources found") || !strings.Contains(r.Stderr, `User "alice" cannot list resource "secrets"`) {
 		t.Errorf("exit code %d\n%s\n%s", r.Code, r.Stdout, r.Stderr)
 	}
