@@ -6,7 +6,7 @@ COMMIT     := $(shell git rev-parse HEAD 2>/dev/null)
 DATE       := $(shell TZ=UTC0 git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd 2>/dev/null)
 
 # The address of the code in memory: one page after a multiple of 64 KiB that is not a
-# multiple of 2 MiB. docs/adr/0009-memory-of-the-start.md says why.
+# multiple of 2 MiB. docs/internals/adr/0009-memory-of-the-start.md says why.
 TEXT       := 0x411000
 # As long as a release key, so that tests of upgrades can write theirs into a copy of the executable.
 NO_KEY     := --------------------------------------------------------
@@ -14,7 +14,7 @@ LDFLAGS    := -s -w -funcalign 8 -T $(TEXT) -X skiff/internal/version.Skiff=$(VE
 GOBUILD    := scripts/overlay go build -modfile bin/skiff.mod -ldflags '$(LDFLAGS)'
 DIST_ARCHS := amd64 arm64 arm riscv64
 
-# These tags exclude parts of libraries; docs/adr/0006-linked-code.md says why.
+# These tags exclude parts of libraries; docs/internals/adr/0006-linked-code.md says why.
 TAGS       := grpcnotrace,hashicorpmetrics,netgo,no_rdt,nri_no_wasm,urfave_cli_no_docs,urfave_cli_no_suggest
 
 # Only these packages, which run for each request or connection, are compiled with inlining; the same ADR has the figures.
@@ -40,7 +40,7 @@ env: ## print the flags of go for your own commands: eval "$(make env)"
 
 .PHONY: root
 root:
-	@[ "$$(id -u)" = 0 ] || { echo "this needs root for network namespaces, mounts and cgroups; docs/development.md says how to use sudo" >&2; exit 1; }
+	@[ "$$(id -u)" = 0 ] || { echo "this needs root for network namespaces, mounts and cgroups; docs/internals/development.md says how to use sudo" >&2; exit 1; }
 
 .PHONY: deps
 deps:
@@ -81,7 +81,7 @@ test-fresh: root ## make check and make test on the last commit, in a new Debian
 
 .PHONY: test-race
 test-race: ## test the packages with the most shared memory under the race detector
-	CGO_ENABLED=1 go test -race ./store/... ./scheduler/... ./proxy/... ./server/api ./server/reconcile/... ./agent/kubelet/pod
+	CGO_ENABLED=1 go test -race ./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
 
 .PHONY: test-crash
 test-crash: ## kill the store 200 times, and simulate 200 power failures
@@ -127,7 +127,7 @@ test-upgrade: build ## rolling upgrade of three servers from an earlier commit, 
 	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before go test ./test/e2e -run 'TestRollingUpgrade$$' -v
 
 .PHONY: bench-upgrade
-bench-upgrade: build ## measure `skiff upgrade` of three servers and two agents under load, for docs/upgrades.md; needs root
+bench-upgrade: build ## measure `skiff upgrade` of three servers and two agents under load, for docs/operations/upgrades.md; needs root
 	SKIFF_MEASURE_UPGRADE=1 go test ./test/e2e -count=1 -run 'TestUpgradeCluster$$' -v
 
 .PHONY: test-install
@@ -137,11 +137,11 @@ test-install: build ## install, reboot, upgrade from an earlier commit, FROM=HEA
 		go test -count=1 -timeout 60m -v ./test/install/systems
 
 .PHONY: test-apps
-test-apps: build ## run real applications from the manifests of their charts: all in docs/applications.md, or APPS='redis nginx'; needs root
+test-apps: build ## run real applications from the manifests of their charts: all in docs/guides/applications.md, or APPS='redis nginx'; needs root
 	SKIFF_APPS='$(or $(APPS),all)' go test ./test/apps -count=1 -v -parallel 2 -timeout 2h
 
 .PHONY: test-ecosystem
-test-ecosystem: build ## build and run real operators and tools: all in docs/compatibility.md, or SOFTWARE='helm operator'; needs root
+test-ecosystem: build ## build and run real operators and tools: all in docs/reference/compatibility.md, or SOFTWARE='helm operator'; needs root
 	SKIFF_ECOSYSTEM='$(or $(SOFTWARE),all)' go test ./test/ecosystem -count=1 -v -parallel 2 -timeout 3h
 
 .PHONY: test-gateway
@@ -171,11 +171,11 @@ conformance: build ## run upstream's conformance specs on a cluster of two nodes
 	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -run TestSuite -timeout 6h . -focus '$(FOCUS)' -skip-specs '$(SKIP)' $(if $(OTHERS),-others) -parallel-specs $(or $(PARALLEL),4) -families $(or $(FAMILIES),4)
 
 .PHONY: conformance-diff
-conformance-diff: ## compare the last conformance run with docs/conformance.md
+conformance-diff: ## compare the last conformance run with docs/reference/conformance.md
 	@go run -C test/conformance ./report diff
 
 .PHONY: conformance-accept
-conformance-accept: ## write the results of the last conformance run to docs/conformance.md
+conformance-accept: ## write the results of the last conformance run to docs/reference/conformance.md
 	@go run -C test/conformance ./report accept
 
 .PHONY: lint
@@ -183,7 +183,7 @@ lint: ## formatting, vet and staticcheck
 	@scripts/lint
 
 .PHONY: fleet
-fleet: build ## measure what up to 1,000 idle agents cost a server, for docs/scale.md; needs root, takes 4 minutes
+fleet: build ## measure what up to 1,000 idle agents cost a server, for docs/reference/scale.md; needs root, takes 4 minutes
 	go test -run XXX -bench Fleet -benchtime 1x -timeout 20m ./test/bench
 
 .PHONY: bench
@@ -193,45 +193,45 @@ bench: build ## benchmark the store, API server, proxy, startup and pods on this
 	go test -run XXX -bench 'PodDelete|Deployment' -benchtime 5x ./test/bench
 
 .PHONY: bench-raftlog
-bench-raftlog: ## compare the Raft log with raft-boltdb and raft-wal, for docs/adr/0025; takes 10 minutes
+bench-raftlog: ## compare the Raft log with raft-boltdb and raft-wal, for docs/internals/adr/0025; takes 10 minutes
 	go test -C test/bench/raftlog -bench . -benchtime 10000x -count 3
 
 .PHONY: bench-peers
-bench-peers: build ## compare Skiff with the upstream components, for docs/benchmarks; PART=nodes, api, scheduling, affinity, extensions, definitions, store or services selects a part; needs root, takes 40 minutes
+bench-peers: build ## compare Skiff with the upstream components, for docs/reference/benchmarks; PART=nodes, api, scheduling, affinity, extensions, definitions, store or services selects a part; needs root, takes 40 minutes
 	@scripts/deps --peers
 	@scripts/peers
 	go test -run XXX -bench 'Beside/$(PART)' -benchtime 1x -timeout 90m ./test/bench
 
 .PHONY: bench-servers
-bench-servers: build ## compare the stores of three servers with three etcd members, for docs/benchmarks, and measure idle servers; needs root, takes 10 minutes
+bench-servers: build ## compare the stores of three servers with three etcd members, for docs/reference/benchmarks, and measure idle servers; needs root, takes 10 minutes
 	@scripts/peers etcd
 	go test -run XXX -bench Servers -benchtime 1x -timeout 60m ./test/bench
 
 .PHONY: failovers
-failovers: build ## measure COUNT=500 failovers under load, for docs/failover.svg; needs root, takes half an hour
+failovers: build ## measure COUNT=500 failovers under load, for docs/pictures/failover.svg; needs root, takes half an hour
 	SKIFF_FAILOVERS=$(or $(COUNT),500) go test ./test/e2e -run 'TestFailovers$$' -v -timeout 3h
 
 .PHONY: bench-proxy
-bench-proxy: build ## compare services with kube-proxy in nftables mode, for docs/network.md; needs root, takes 5 minutes
+bench-proxy: build ## compare services with kube-proxy in nftables mode, for docs/guides/networking.md; needs root, takes 5 minutes
 	@scripts/deps --peers
 	@scripts/peers kube-proxy
 	go test -run XXX -bench Proxies -benchtime 1x -timeout 20m ./test/bench
 
 .PHONY: bench-policies
-bench-policies: build ## measure what network policies cost packets, and how soon they apply, for docs/network-policies.md; needs root
+bench-policies: build ## measure what network policies cost packets, and how soon they apply, for docs/guides/network-policies.md; needs root
 	go test -run XXX -bench Policies -benchtime 1x -timeout 20m ./test/bench
 
 .PHONY: bench-ingress
-bench-ingress: build ## compare the ingress proxy with nginx, Caddy and the Traefik in PATH, for docs/adr/0040; needs root, takes 3 minutes
+bench-ingress: build ## compare the ingress proxy with nginx, Caddy and the Traefik in PATH, for docs/internals/adr/0040; needs root, takes 3 minutes
 	@scripts/deps --proxies
 	go test -run XXX -bench Ingress -benchtime 1x -timeout 20m ./test/bench
 
 .PHONY: bench-failover
-bench-failover: build ## measure how fast the address of a load balancer moves to another node, for docs/load-balancers.md; needs root, takes 6 minutes
+bench-failover: build ## measure how fast the address of a load balancer moves to another node, for docs/guides/load-balancers.md; needs root, takes 6 minutes
 	go test -run XXX -bench AddressFailover -benchtime $(or $(COUNT),10)x -timeout 30m ./test/bench
 
 .PHONY: bench-dashboard
-bench-dashboard: build ## measure the dashboard's first view and memory, also with 5,000 pods, for docs/dashboard.md; needs root
+bench-dashboard: build ## measure the dashboard's first view and memory, also with 5,000 pods, for docs/guides/dashboard.md; needs root
 	go test -run XXX -bench Dashboard -benchtime 1x -timeout 20m ./test/e2e
 
 .PHONY: pictures
@@ -253,7 +253,7 @@ dist: ## cross-build dist/skiff-ARCH for amd64, arm64, arm (v7) and riscv64, and
 	cd dist && sha256sum $(DIST_ARCHS:%=skiff-%) >SHA256SUMS
 
 .PHONY: release
-release: ## make all files of a release in dist/, signed with RELEASE_KEY=FILE; see docs/releasing.md
+release: ## make all files of a release in dist/, signed with RELEASE_KEY=FILE; see docs/internals/releasing.md
 	go build -C scripts/release -o $(CURDIR)/bin/release .
 	@bin/release -version '$(VERSION)' -date '$(DATE)' -archs '$(DIST_ARCHS)' -url '$(RELEASES_URL)' -key '$(RELEASE_KEY)' $(MAKE) dist
 

@@ -11,7 +11,7 @@ import (
 )
 
 // registerMetrics registers the metrics of all components at the API server's /metrics.
-// docs/metrics.md lists them.
+// docs/operations/metrics.md lists them.
 func (cp *controlPlane) registerMetrics() error {
 	list := []prometheus.Collector{cp.state.store, cp.tunnels, cp.webhooks, cp.policies, cp.aggregator, cp.users.Metrics(), &cp.schedulerMetrics}
 	if cp.backups != nil {

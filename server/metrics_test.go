@@ -18,7 +18,7 @@ func (silent) Step(string, time.Duration) {}
 func (silent) Ready(Summary)              {}
 func (silent) Stopping()                  {}
 
-// TestDocumentedMetrics checks that docs/metrics.md lists all metrics of a server.
+// TestDocumentedMetrics checks that docs/operations/metrics.md lists all metrics of a server.
 func TestDocumentedMetrics(t *testing.T) {
 	cfg := Config{
 		DataDir: t.TempDir(), NodeName: "box", HTTPSPort: 6443,
@@ -63,6 +63,6 @@ func TestDocumentedMetrics(t *testing.T) {
 		cp.api.Metrics().MustRegister(c)
 	}
 	metrictest.Page{
-		Path: "../docs/metrics.md", All: []string{"The server", "The server and each node"},
+		Path: "../docs/operations/metrics.md", All: []string{"The server", "The server and each node"},
 	}.Check(t, cp.api.Metrics())
 }

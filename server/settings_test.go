@@ -77,9 +77,9 @@ func TestDocumentedFiles(t *testing.T) {
 		page, flag string
 		read       func(file string) []error
 	}{
-		{"authentication.md", "authentication-config", func(f string) []error { return (&authn.Options{File: f}).Validate("cluster.local") }},
-		{"authentication.md", "authorization-config", func(f string) []error { return (&authz.Options{File: f}).Validate() }},
-		{"admission.md", "admission-control-config-file", func(f string) []error { return (&AdmissionConfig{File: f}).validate() }},
+		{"guides/authentication.md", "authentication-config", func(f string) []error { return (&authn.Options{File: f}).Validate("cluster.local") }},
+		{"guides/authentication.md", "authorization-config", func(f string) []error { return (&authz.Options{File: f}).Validate() }},
+		{"reference/admission.md", "admission-control-config-file", func(f string) []error { return (&AdmissionConfig{File: f}).validate() }},
 	} {
 		text, err := os.ReadFile(filepath.Join("..", "docs", c.page))
 		if err != nil {

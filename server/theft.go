@@ -24,7 +24,7 @@ import (
 )
 
 // This file connects the replacement of all keys after a theft (carotation.Manager.ReplaceAll) to everything that
-// accepts, signs or hands out credentials. See docs/adr/0061-after-a-theft.md.
+// accepts, signs or hands out credentials. See docs/internals/adr/0061-after-a-theft.md.
 
 // leaveKeys is called before this server gets the new keys, and again if it crashes in between.
 func (cp *controlPlane) leaveKeys() error {

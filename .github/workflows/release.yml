@@ -1,4 +1,4 @@
-# Publishes a release when its tag is pushed. docs/releasing.md says how to prepare one.
+# Publishes a release when its tag is pushed. docs/internals/releasing.md says how to prepare one.
 name: release
 
 on:

@@ -13,5 +13,5 @@ import (
 func TestDocumentedMetrics(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(netpol.New(netpol.Config{}), ingress.New(ingress.Config{}))
-	metrictest.Page{Path: "../../docs/metrics.md", All: []string{"Network policies and the ingress proxy"}}.Check(t, registry)
+	metrictest.Page{Path: "../../docs/operations/metrics.md", All: []string{"Network policies and the ingress proxy"}}.Check(t, registry)
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-var update = flag.Bool("update", false, "rewrite the tables of flags in docs/cli.md")
+var update = flag.Bool("update", false, "rewrite the tables of flags in docs/reference/cli.md")
 
-const reference = "../../docs/cli.md"
+const reference = "../../docs/reference/cli.md"
 
 // flagTable matches a table in the reference. Its groups are the command and the rows.
 var flagTable = regexp.MustCompile(`(?s)<!-- flags of (skiff [a-z -]+) -->\n(.*?)<!-- end -->`)
 
-// TestReference checks that docs/cli.md has a section for each command, and that its tables list
+// TestReference checks that docs/reference/cli.md has a section for each command, and that its tables list
 // the current flags.
 func TestReference(t *testing.T) {
 	text := readText(t, reference)

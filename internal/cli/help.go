@@ -14,7 +14,7 @@ const helpIndent = "   "
 
 // printHelp writes the help of an app or a command. It replaces the library's
 // printer, whose templates call methods by name and so keep the linker from
-// dropping any exported method (docs/adr/0006-linked-code.md).
+// dropping any exported method (docs/internals/adr/0006-linked-code.md).
 func printHelp(w io.Writer, _ string, of any) {
 	h := help{w: tabwriter.NewWriter(w, 1, 8, 2, ' ', 0)}
 	switch of := of.(type) {

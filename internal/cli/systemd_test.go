@@ -22,7 +22,7 @@ func readText(t *testing.T, path string) string {
 // TestUnitIsDocumented checks that the page shows the server's unit, and the lines in which the
 // agent's differs.
 func TestUnitIsDocumented(t *testing.T) {
-	page, server := readText(t, "../../docs/systemd.md"), readText(t, units+"skiff.service")
+	page, server := readText(t, "../../docs/operations/systemd.md"), readText(t, units+"skiff.service")
 	var others strings.Builder
 	agent := strings.Split(readText(t, units+"skiff-agent.service"), "\n")
 	for i, line := range strings.Split(server, "\n") {
@@ -37,7 +37,7 @@ func TestUnitIsDocumented(t *testing.T) {
 		"skiff.service": server, "skiff-agent.service's own lines": others.String(), "control-plane.conf": readText(t, units+"control-plane.conf"),
 	} {
 		if !strings.Contains(page, "```ini\n"+text+"```\n") {
-			t.Errorf("docs/systemd.md does not show %s", name)
+			t.Errorf("docs/operations/systemd.md does not show %s", name)
 		}
 	}
 }

@@ -6,7 +6,7 @@
 //		// There is nothing to verify: no signed files, or an executable that was built without a key.
 //	}
 //
-// docs/releasing.md describes the files, and how the key gets into the executable.
+// docs/internals/releasing.md describes the files, and how the key gets into the executable.
 package release
 
 import (

@@ -1,6 +1,6 @@
 // Package upgrade replaces the executable of a running server or agent, a member of the cluster, when the
 // leader asks for it. The old executable stays in place, and watches the new one, until the cluster has accepted
-// that (docs/adr/0048-the-old-version-tries-the-new-one.md):
+// that (docs/internals/adr/0048-the-old-version-tries-the-new-one.md):
 //
 //	        Prepare             Start             Accept              Finish
 //	(none) ────────► Prepared ────────► Trying ──────────► Accepted ──────────► (none), the new version

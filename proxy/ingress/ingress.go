@@ -5,7 +5,7 @@
 //	                               └─► TLS, HTTP ─► host ─► route ─► access, redirects, auth ─► endpoint
 //
 // That runs in a process of its own, which has no privileges and outlives Skiff
-// (docs/adr/0060-the-ingress-proxy-is-a-process-without-privileges.md):
+// (docs/internals/adr/0060-the-ingress-proxy-is-a-process-without-privileges.md):
 //
 //	Skiff: Proxy ─► supervisor ── sockets, Secrets, endpoints ──► child ─► server
 //	                           ◄─────── log, statistics ────────

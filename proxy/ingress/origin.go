@@ -38,7 +38,7 @@ func (o origin) passes(access ingressconfig.Access) bool {
 		!slices.ContainsFunc(o, func(p netip.Prefix) bool { return slices.ContainsFunc(access.Denied, p.Overlaps) })
 }
 
-// nodes has what the proxy knows about the addresses behind which nodes hide others (docs/adr/0056-enforced-or-closed.md).
+// nodes has what the proxy knows about the addresses behind which nodes hide others (docs/internals/adr/0056-enforced-or-closed.md).
 type nodes struct {
 	byAddress map[netip.Addr]ingressconfig.Node
 	pods      []netip.Prefix

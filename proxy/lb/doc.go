@@ -12,7 +12,7 @@
 //	                                 ├─ election ◄─ advertisements ─► the other nodes on the link
 //	                                 └─ ARP and NDP, for the addresses that this node owns
 //
-// The election does not need the API server. docs/adr/0042-load-balancers.md has the reasons.
+// The election does not need the API server. docs/internals/adr/0042-load-balancers.md has the reasons.
 //
 //	b, err := lb.New(cfg, factory)   // before the informers start
 //	err = b.Prepare(ctx)             // before the proxy writes its rules

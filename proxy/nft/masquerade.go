@@ -14,7 +14,7 @@ import (
 )
 
 // Masquerading hides the client, so that a pod would pass for its node. The new source port therefore tells the ingress
-// proxy what kind of client it was (docs/adr/0056-enforced-or-closed.md). That must not depend on the destination,
+// proxy what kind of client it was (docs/internals/adr/0056-enforced-or-closed.md). That must not depend on the destination,
 // because the proxy has many addresses.
 const (
 	chainMasquerade = "masquerade-any"

@@ -2,7 +2,7 @@
 // after a restart, with their exit codes.
 //
 // Each process has a monitor, a small C program (runtime/monitor) that runs the OCI runtime
-// and then is the process's parent (docs/adr/0033-a-monitor-per-container.md):
+// and then is the process's parent (docs/internals/adr/0033-a-monitor-per-container.md):
 //
 //	skiff ◄── socket ──► standby monitor
 //	                       └─ active monitor

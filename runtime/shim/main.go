@@ -17,7 +17,7 @@ import (
 )
 
 // gcPercent reduces the heap by about a third. The additional CPU time does not matter, because the
-// process is almost always idle; see docs/adr.
+// process is almost always idle; see docs/internals/adr.
 const gcPercent = 20
 
 func main() {

@@ -81,7 +81,7 @@ func loadThrowawayKey() (minisign.PrivateKey, error) {
 		return key, fmt.Errorf("throw-away key %s, which you can delete: %w", throwawayKey, err)
 	}
 	fmt.Fprintf(os.Stderr, `release: WARNING: this release is signed with a throw-away key, %s.
-release: It is only for tests. To publish a release, set RELEASE_KEY (docs/releasing.md).
+release: It is only for tests. To publish a release, set RELEASE_KEY (docs/internals/releasing.md).
 release: Its public key, for minisign -P: %s
 `, throwawayKey, publicKey(key))
 	return key, nil

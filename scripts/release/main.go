@@ -2,7 +2,7 @@
 //
 //	release [FLAG...] COMMAND...
 //
-// `make release` runs it, and docs/releasing.md describes the files. The same sources, key and
+// `make release` runs it, and docs/internals/releasing.md describes the files. The same sources, key and
 // toolchain always result in the same bytes: times are those of the commit, and owners are root.
 package main
 

@@ -12,7 +12,7 @@ import (
 )
 
 // The dashboard shares its origin with whatever pods, services, nodes and aggregated API servers answer
-// through this server. This file keeps browsers from mixing them up; see docs/adr/0045.
+// through this server. This file keeps browsers from mixing them up; see docs/internals/adr/0045.
 
 // isForDashboard reports whether the request is for the dashboard's own paths, which need no credentials.
 func (c *call) isForDashboard() bool {

@@ -25,7 +25,7 @@ func (b *builder) deviceTaints() {
 
 // forDevices adds a controller of dynamic resource allocation. It starts with the first object that it may have to look
 // after: a pod with claims, a claim, whose pods may be gone, or a rule, which gets a status
-// (docs/adr/0035-devices-cost-nothing-until-they-are-claimed.md).
+// (docs/internals/adr/0035-devices-cost-nothing-until-they-are-claimed.md).
 func (b *builder) forDevices(name string, build func(record.EventRecorder) (reconcile.Controller, error)) {
 	events := b.events(name)
 	lazy := reconcile.NewLazy(func() ([]reconcile.Controller, error) {

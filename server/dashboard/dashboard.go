@@ -5,7 +5,7 @@
 //	/ui/oidc            requests to OpenID Connect issuers, which the page may not contact itself
 //	HistoryPath         the usage of the last hours, which the nodes keep
 //
-// Nothing runs and nothing is cached while nobody looks. docs/adr/0045 gives the reasons.
+// Nothing runs and nothing is cached while nobody looks. docs/internals/adr/0045 gives the reasons.
 package dashboard
 
 import (

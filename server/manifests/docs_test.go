@@ -11,9 +11,9 @@ import (
 
 var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 
-// TestDocumentedExample follows docs/manifests.md. It applies and removes the page's first manifest.
+// TestDocumentedExample follows docs/guides/manifests.md. It applies and removes the page's first manifest.
 func TestDocumentedExample(t *testing.T) {
-	page, err := os.ReadFile("../../docs/manifests.md")
+	page, err := os.ReadFile("../../docs/guides/manifests.md")
 	if err != nil {
 		t.Fatal(err)
 	}

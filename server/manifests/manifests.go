@@ -9,7 +9,7 @@
 // The controller reads nothing from a disk, so it does not matter which server leads. It has a single key: each
 // reconcile compares all files with the cluster, so missed changes and downtime do not matter.
 //
-// docs/manifests.md documents these rules for users:
+// docs/guides/manifests.md documents these rules for users:
 //   - An object in two files belongs to the file that comes first.
 //   - An object is pruned if no file contains it and it was created from one, but not while a file that may be
 //     meant for it has errors, and not if that would destroy data (package prune).

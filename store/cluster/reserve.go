@@ -21,7 +21,7 @@ const spareJournals = 2
 // reserve is the disk space that the store's files own beyond their contents: spare journals, room for two snapshots,
 // and room at the end of the state file. It is replenished as it is used. When that fails, the disk counts as full. The
 // store then goes on in the space that it has, for as long as it takes, but the state may hardly grow.
-// docs/adr/0058-a-full-disk.md gives the reasons.
+// docs/internals/adr/0058-a-full-disk.md gives the reasons.
 type reserve struct {
 	// unit is the size of a journal in bytes. All other amounts follow from it.
 	unit int64

@@ -15,5 +15,5 @@
 // Revisions are not etcd's, which gives all keys of a transaction the same one, and cannot continue
 // those of a backup. A server checks and numbers a batch of transactions on its replica, and etcd
 // commits the result if the head is still the one that the replica had. See
-// docs/adr/0032-external-etcd.md.
+// docs/internals/adr/0032-external-etcd.md.
 package etcd

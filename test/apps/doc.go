@@ -1,5 +1,5 @@
 // Package apps runs applications that people use in homelabs and at the edge on skiff: the real
-// programs, with the manifests that their public charts render. docs/applications.md lists them.
+// programs, with the manifests that their public charts render. docs/guides/applications.md lists them.
 //
 //	make test-apps                     all of them
 //	make test-apps APPS='redis nginx'  some of them

@@ -57,10 +57,10 @@ func systems() []*system {
 }
 
 // besideDir is the directory with the results of all runs.
-const besideDir = "../../docs/benchmarks"
+const besideDir = "../../docs/reference/benchmarks"
 
 // BenchmarkBeside measures Skiff and the upstream components with the same client, and writes
-// docs/benchmarks. `make bench-peers` runs it, completely or in part. The systems run one after the
+// docs/reference/benchmarks. `make bench-peers` runs it, completely or in part. The systems run one after the
 // other.
 func BenchmarkBeside(b *testing.B) {
 	if err := peers.Usable(); err != nil {

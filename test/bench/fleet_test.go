@@ -29,7 +29,7 @@ const (
 var fleetSizes = []int{0, 1, 10, 100, 300, 1000}
 
 // BenchmarkFleet measures the memory and CPU that idle agents cost a server. `make fleet` runs it;
-// it prints the table in docs/scale.md and draws the chart.
+// it prints the table in docs/reference/scale.md and draws the chart.
 func BenchmarkFleet(b *testing.B) {
 	h := newHost(b)
 	// The default range only has blocks for 256 nodes.
@@ -50,7 +50,7 @@ func BenchmarkFleet(b *testing.B) {
 		b.Error(err)
 	}
 	curve.print(os.Stdout)
-	if err := os.WriteFile("../../docs/scale.svg", curve.plot(), 0o644); err != nil {
+	if err := os.WriteFile("../../docs/pictures/scale.svg", curve.plot(), 0o644); err != nil {
 		b.Error(err)
 	}
 }

@@ -1,6 +1,6 @@
 # Upstream's specs without the label [Conformance] that concern nodes, storage, autoscaling and the control plane. In each list,
 # the first entry whose expression matches the name of a spec counts. `make conformance-accept` generates
-# the table in docs/conformance.md from it.
+# the table in docs/reference/conformance.md from it.
 
 # The rows of the table.
 areas:

@@ -10,10 +10,10 @@ import (
 	kubeletconfig "k8s.io/kubelet/config/v1beta1"
 )
 
-// TestKubeletSettings checks that docs/kubelet.md has each field of upstream's configuration exactly once,
+// TestKubeletSettings checks that docs/reference/kubelet.md has each field of upstream's configuration exactly once,
 // and no others.
 func TestKubeletSettings(t *testing.T) {
-	page, err := os.ReadFile("../../docs/kubelet.md")
+	page, err := os.ReadFile("../../docs/reference/kubelet.md")
 	if err != nil {
 		t.Fatal(err)
 	}

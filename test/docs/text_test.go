@@ -44,7 +44,7 @@ func (c *cluster) exists(p *page, text string) error {
 				return err
 			}
 		}
-	case flag.MatchString(text) && strings.HasPrefix(p.path, "docs/adr/"):
+	case flag.MatchString(text) && strings.HasPrefix(p.path, "docs/internals/adr/"):
 		return nil // decision records also mention flags of other programs
 	case flag.MatchString(text):
 		return c.anyFlag(flag.FindStringSubmatch(text)[1])
@@ -161,7 +161,7 @@ func TestLinks(t *testing.T) {
 
 // TestFootprint checks that the rows that `make footprint` prints match the tables.
 func TestFootprint(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs/footprint.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs/reference/footprint.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,11 +172,11 @@ func TestFootprint(t *testing.T) {
 	headers := regexp.MustCompile(`(?m)^\| release \|.*$`).FindAllString(string(page), -1)
 	rows := regexp.MustCompile(`docs/footprint\.md:\\n(\|.*?)\\n`).FindAllStringSubmatch(string(script), -1)
 	if len(headers) == 0 || len(headers) != len(rows) {
-		t.Fatalf("docs/footprint.md has the tables %q, scripts/footprint prints %q", headers, rows)
+		t.Fatalf("docs/reference/footprint.md has the tables %q, scripts/footprint prints %q", headers, rows)
 	}
 	for i, row := range rows {
 		if strings.Count(headers[i], "|") != strings.Count(row[1], "|") {
-			t.Errorf("docs/footprint.md has the columns %q, scripts/footprint prints %q", headers[i], row[1])
+			t.Errorf("docs/reference/footprint.md has the columns %q, scripts/footprint prints %q", headers[i], row[1])
 		}
 	}
 }
@@ -187,18 +187,18 @@ func TestIndex(t *testing.T) {
 	all := pages(t)
 	linked := map[string]bool{}
 	for _, p := range all {
-		if p.path == "docs/README.md" || p.path == "docs/adr/README.md" {
+		if p.path == "docs/README.md" || p.path == "docs/internals/adr/README.md" {
 			for _, l := range p.links {
 				linked[path.Join(path.Dir(p.path), strings.Split(l.text, "#")[0])] = true
 			}
 		}
 	}
-	numbered := regexp.MustCompile(`^docs/adr/(README|\d{4}-[a-z0-9-]+)\.md$`)
+	numbered := regexp.MustCompile(`^docs/internals/adr/(README|\d{4}-[a-z0-9-]+)\.md$`)
 	for _, p := range all {
 		if strings.HasPrefix(p.path, "docs/") && p.path != "docs/README.md" && !linked[p.path] {
-			t.Errorf("no index leads to %s: add it to docs/README.md or docs/adr/README.md", p.path)
+			t.Errorf("no index leads to %s: add it to docs/README.md or docs/internals/adr/README.md", p.path)
 		}
-		if strings.HasPrefix(p.path, "docs/adr/") && !numbered.MatchString(p.path) {
+		if strings.HasPrefix(p.path, "docs/internals/adr/") && !numbered.MatchString(p.path) {
 			t.Errorf("%s has no number", p.path)
 		}
 	}

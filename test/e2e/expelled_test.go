@@ -18,7 +18,7 @@ import (
 
 // TestExpelled checks that a box whose node was deleted is locked out when another box has joined
 // with the name, and that this one is locked out when its certificates are revoked, as
-// docs/nodes.md describes for a stolen box. Each logs that in one line, and its containers keep
+// docs/operations/nodes.md describes for a stolen box. Each logs that in one line, and its containers keep
 // running.
 func TestExpelled(t *testing.T) {
 	t.Parallel()

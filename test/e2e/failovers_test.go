@@ -12,7 +12,7 @@ import (
 )
 
 // failoversChart is the path of the chart that TestFailovers draws.
-const failoversChart = "../../docs/failover.svg"
+const failoversChart = "../../docs/pictures/failover.svg"
 
 // checkedAfter is the number of failovers after which the history is checked and a new one begins.
 const checkedAfter = 20

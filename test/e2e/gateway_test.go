@@ -51,7 +51,7 @@ func TestGateways(t *testing.T) {
 	server.Kubectl("wait", "gateway", "--all", "--for", "condition=Programmed")
 	newBrowser(t, client, server.Addr, ingressCA(t, server)).sees(t, "https://shop.test:8443/", "200 OK")
 	newBrowser(t, client, netip.MustParseAddr("192.0.2.241"), nil).sees(t, "http://any.test/", "200 OK")
-	applyExamples(t, server, "gateway-api.md", "gateway-api")
+	applyExamples(t, server, "guides/gateway-api.md", "gateway-api")
 	server.Kubectl("wait", "gateway", "public", "--for", "condition=Programmed")
 }
 

@@ -14,7 +14,7 @@ import (
 func TestSizeOfExecutable(t *testing.T) {
 	const limit = 125 << 20
 	if size := sure(os.Stat(host.New(t, host.Config{}).Binary)).Size(); size > limit {
-		t.Errorf("the executable has %.1f MiB, and may have %d; docs/adr/0006-linked-code.md says how to find out why", float64(size)/(1<<20), limit>>20)
+		t.Errorf("the executable has %.1f MiB, and may have %d; docs/internals/adr/0006-linked-code.md says how to find out why", float64(size)/(1<<20), limit>>20)
 	}
 }
 

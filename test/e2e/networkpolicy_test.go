@@ -102,7 +102,7 @@ spec:
   subject: {namespaces: {}}
   ingress: [{action: Accept, from: [{namespaces: {}}]}]`)
 	s.inPod(t, one, append(reaches(true, "udp", two), reaches(false, "http", two)[0])...)
-	applyExamples(t, s.server, "network-policies.md", "admin-network-policy")
+	applyExamples(t, s.server, "guides/network-policies.md", "admin-network-policy")
 	s.server.Kubectl("delete", "adminnetworkpolicies,clusternetworkpolicies", "--all")
 }
 

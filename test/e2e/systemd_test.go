@@ -15,7 +15,7 @@ import (
 	"skiff/test/e2e/host"
 )
 
-// TestSystemd runs a server and an agent like systemd, with the units in docs/systemd.md, and
+// TestSystemd runs a server and an agent like systemd, with the units in docs/operations/systemd.md, and
 // checks their notifications: the progress of the start, readiness, watchdog and stop. Afterwards,
 // other commands can read how they ended.
 func TestSystemd(t *testing.T) {

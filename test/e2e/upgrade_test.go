@@ -206,7 +206,7 @@ func TestUpgradeReturns(t *testing.T) {
 // checkUpgradeExample checks that the API accepts the object in the documentation, and only with its name.
 func checkUpgradeExample(t *testing.T, h *host.Host) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/upgrades.md")
+	page, err := os.ReadFile("../../docs/operations/upgrades.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 // Package ecosystem runs operators and tools that extend the Kubernetes API on skiff: the real
 // programs, built from their Go modules, with the manifests and charts in these modules.
-// docs/compatibility.md lists them.
+// docs/reference/compatibility.md lists them.
 //
 //	make test-ecosystem                           all of them
 //	make test-ecosystem SOFTWARE='helm operator'  some of them

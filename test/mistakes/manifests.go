@@ -30,7 +30,7 @@ func (w *World) WithFolder(name string, folder Files) *World {
 	return next
 }
 
-// readFolder has the rules of docs/manifests.md: a change wins, and an untouched copy does not, even
+// readFolder has the rules of docs/guides/manifests.md: a change wins, and an untouched copy does not, even
 // if it is moved. Removing a file only counts if it was the cluster's edition, and not the last one in its
 // folder. A new server only adds the files of which the cluster has never heard.
 func (w *World) readFolder(name string) {

@@ -72,7 +72,7 @@ func (k kind) isWritable() bool { return k.Verbs == nil || slices.Contains(k.Ver
 // manifests returns the manifests in testdata and in the documentation.
 func manifests(t *testing.T) (all []manifest) {
 	known := kinds()
-	for _, pattern := range []string{"testdata/kinds/*.yaml", "testdata/applications/*.yaml", "../../docs/examples/*.yaml", "../../docs/*.md", "../../README.md"} {
+	for _, pattern := range []string{"testdata/kinds/*.yaml", "testdata/applications/*.yaml", "../../docs/examples/*.yaml", "../../docs/*/*.md", "../../README.md"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("no files %s: %v", pattern, err)

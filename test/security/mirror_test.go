@@ -10,16 +10,16 @@ import (
 )
 
 // TestMirror pulls an image of a registry that cannot be reached from a mirror, which is configured with
-// the example in docs/images.md.
+// the example in docs/guides/images.md.
 func TestMirror(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/images.md")
+	page, err := os.ReadFile("../../docs/guides/images.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	example := regexp.MustCompile("(?s)```text\n(server = .*?)```").FindSubmatch(page)
 	if example == nil {
-		t.Fatal("docs/images.md has no example of hosts.toml")
+		t.Fatal("docs/guides/images.md has no example of hosts.toml")
 	}
 	h := host.New(t, host.Config{})
 	mirror := privateRegistry(t, h, "", "")

@@ -12,11 +12,11 @@ import (
 
 var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
 
-// TestUserCertificate follows the instructions in docs/authentication.md to issue a certificate for
+// TestUserCertificate follows the instructions in docs/guides/authentication.md to issue a certificate for
 // a user, and to give them a namespace.
 func TestUserCertificate(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/authentication.md")
+	page, err := os.ReadFile("../../docs/guides/authentication.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -89,7 +89,7 @@ var access = []string{"internal/kube/apiclient", "internal/protocol/clusterinfo"
 // notLeaves may only be imported where a rule says so.
 var notLeaves = append([]string{"internal/cli", "internal/network/externalhttp", "internal/programs", "internal/protocol/tunnelproto"}, access...)
 
-// rules define the import directions in docs/architecture.md: main → internal/cli → server →
+// rules define the import directions in docs/internals/architecture.md: main → internal/cli → server →
 // {store, scheduler, agent}, agent → {runtime, proxy}.
 var rules = []rule{
 	{"", []string{"internal/cli"}, "main only calls the command line"},

@@ -75,7 +75,7 @@ func TestTemplates(t *testing.T) {
 	for p, imports := range linked(t) {
 		for _, imported := range imports {
 			if (imported == "text/template" || imported == "html/template") && templated[p] == "" {
-				t.Errorf("%s imports %s: if its templates call no method, say so in templated; see docs/adr/0006-linked-code.md", p, imported)
+				t.Errorf("%s imports %s: if its templates call no method, say so in templated; see docs/internals/adr/0006-linked-code.md", p, imported)
 			}
 		}
 	}

@@ -13,5 +13,5 @@
 //	.skiff-trash/NAME.json     since when it is in the trash, and its size
 //	.skiff-trash/.clock        how long Skiff has run with something in this trash
 //
-// docs/adr/0049-the-trash.md gives the reasons.
+// docs/internals/adr/0049-the-trash.md gives the reasons.
 package localvolume

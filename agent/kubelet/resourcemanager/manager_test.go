@@ -172,5 +172,5 @@ func TestMetrics(t *testing.T) {
 			t.Errorf("%s = %v (%v), want %v", name, got, ok, want)
 		}
 	}
-	metrictest.Page{Path: "../../../docs/metrics.md", All: []string{"Nodes with policies for CPUs or memory"}}.Check(t, registry)
+	metrictest.Page{Path: "../../../docs/operations/metrics.md", All: []string{"Nodes with policies for CPUs or memory"}}.Check(t, registry)
 }

@@ -1,5 +1,5 @@
 // Package confine turns a process that was started as root into one that can only compute, use the descriptors that it has
-// been given, and open TCP connections (docs/adr/0060-the-ingress-proxy-is-a-process-without-privileges.md).
+// been given, and open TCP connections (docs/internals/adr/0060-the-ingress-proxy-is-a-process-without-privileges.md).
 //
 //	user := confine.NewUser()                    // in the parent
 //	err := confine.Enter(emptyDir, user, 4)      // in the child, before it reads any input

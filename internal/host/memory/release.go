@@ -17,7 +17,7 @@ import (
 // Release returns the heap's unused memory to the kernel, and unmaps the executable's pages, most
 // of which are only used once, by package initialization and type registration. Pages that are
 // needed again are mapped from the page cache, with one fault per 64 KiB. The others are the first
-// that the kernel drops when it needs memory. See docs/adr/0009-memory-of-the-start.md.
+// that the kernel drops when it needs memory. See docs/internals/adr/0009-memory-of-the-start.md.
 func Release() error {
 	// The garbage collector reads the executable's tables, so it runs first.
 	debug.FreeOSMemory()

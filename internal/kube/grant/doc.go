@@ -1,5 +1,5 @@
 // Package grant decides who may receive what is sent to an address, a port or a host name. It is an allow list
-// (docs/adr/0055-grants.md), and does no I/O. A tenant, whose rights end at a namespace, gets:
+// (docs/internals/adr/0055-grants.md), and does no I/O. A tenant, whose rights end at a namespace, gets:
 //
 //   - the cluster IPs and node ports that the API server has allocated, and host ports where Pod Security allows them;
 //   - the addresses in the status of a Service that were written with cluster-wide rights (Status, Address), and

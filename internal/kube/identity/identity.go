@@ -5,7 +5,7 @@
 //	config := apiclient.InProcess(identity.Handler(server), identity.ControllerManager)
 //	ctx = identity.With(ctx, identity.Account("job-controller"))
 //
-// See docs/adr/0059-controllers-have-accounts.md.
+// See docs/internals/adr/0059-controllers-have-accounts.md.
 package identity
 
 import (

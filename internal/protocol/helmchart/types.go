@@ -4,7 +4,7 @@
 //	release, err := helmchart.NewRelease(chart, config, objects)
 //	result, err := helmchart.Run(ctx, kubectl, helmchart.Request{Deploy: release, Memory: limit}, api)
 //
-// See docs/adr/0046-helm-charts.md.
+// See docs/internals/adr/0046-helm-charts.md.
 package helmchart
 
 import (

@@ -1,5 +1,5 @@
 // Package imageshare is the protocol with which nodes get images from each other, and both of its ends on a node
-// (docs/adr/0047). A server is always in between: it reaches every node, and decides who gets what.
+// (docs/internals/adr/0047). A server is always in between: it reaches every node, and decides who gets what.
 //
 //	node that pulls              server                    other nodes
 //	Pull ── POST Path+OP ──▶ imagerelay ── POST NodePath+OP ──▶ Holder

@@ -1,5 +1,5 @@
 // Package ingressconfig defines the configuration of the built-in ingress proxy, and how it gets to the nodes
-// (docs/adr/0040-ingress-and-gateways.md).
+// (docs/internals/adr/0040-ingress-and-gateways.md).
 //
 // The leader translates Ingresses and the objects of Gateway API, and stores the result in Secrets of SecretType in
 // kube-system: one with the routes of each namespace, one for each certificate, and a few more. The endpoints of the

@@ -8,7 +8,7 @@ const SourcesAnnotation = "skiff.io/sources"
 // MaxSourceAddresses limits Sources.Addresses.
 const MaxSourceAddresses = 64
 
-// Sources describes the connections that come from a node (docs/adr/0056-enforced-or-closed.md).
+// Sources describes the connections that come from a node (docs/internals/adr/0056-enforced-or-closed.md).
 type Sources struct {
 	// Addresses are those that the box can give to the connections of others.
 	Addresses []netip.Addr `json:"addresses,omitempty"`

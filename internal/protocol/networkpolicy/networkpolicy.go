@@ -3,7 +3,7 @@
 //
 // A node may only read its own pods, but policies select pods on all nodes. So each server offers the
 // policies, together with the labels and addresses that they refer to, at Path. While the cluster has no
-// policies, there are no objects at all (docs/adr/0039-network-policies.md).
+// policies, there are no objects at all (docs/internals/adr/0039-network-policies.md).
 package networkpolicy
 
 import (

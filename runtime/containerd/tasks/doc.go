@@ -1,5 +1,5 @@
 // Package tasks runs CRI's containers with runc, but without containerd's shims, which cost 4 MiB per
-// pod (docs/adr/0033-a-monitor-per-container.md). It implements containerd's task runtime in this
+// pod (docs/internals/adr/0033-a-monitor-per-container.md). It implements containerd's task runtime in this
 // process, and passes all other tasks on to the one that uses shims: those of other runtimes, and
 // those that clients of containerd's socket create.
 //

@@ -15,7 +15,7 @@ import (
 const maxFilters = 16
 
 // precompile replaces a seccomp profile, which may be nil, with one that contains its compiled filter
-// (docs/adr/0038-seccomp-filters-are-compiled-once.md). If that fails, it returns the profile itself: runc
+// (docs/internals/adr/0038-seccomp-filters-are-compiled-once.md). If that fails, it returns the profile itself: runc
 // then compiles it, or says what is wrong with it.
 func (r *Runtime) precompile(ctx context.Context, profile *specs.LinuxSeccomp) *specs.LinuxSeccomp {
 	if profile == nil || needsListener(profile) {

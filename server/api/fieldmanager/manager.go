@@ -5,7 +5,7 @@
 // of a write. So this package computes the common cases itself: an update, and an apply that has no
 // conflicts and removes nothing, of an object whose managers all use one API version. It passes
 // everything else to the library, including every error. Tests compare both on random writes
-// (docs/adr/0029-managed-fields.md).
+// (docs/internals/adr/0029-managed-fields.md).
 package fieldmanager
 
 import (

@@ -10,7 +10,7 @@
 //
 // A Publisher adds custom resources and aggregated API servers. It builds a document when a client
 // asks for it, and drops it when nobody has for two minutes
-// (docs/adr/0031-aggregation-and-openapi.md).
+// (docs/internals/adr/0031-aggregation-and-openapi.md).
 //
 // Regenerate the documents after changes to the k8s.io versions in go.mod or to the built-in
 // resources. This downloads two modules that nothing else needs:

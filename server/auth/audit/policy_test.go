@@ -14,15 +14,15 @@ import (
 	"skiff/internal/kube/identity"
 )
 
-// TestDocumentation checks that docs/audit.md contains the current built-in policy, and that all
+// TestDocumentation checks that docs/operations/audit.md contains the current built-in policy, and that all
 // policies there log kubectl exec.
 func TestDocumentation(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/audit.md")
+	page, err := os.ReadFile("../../../docs/operations/audit.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(page), "```yaml audit.k8s.io\n"+string(builtIn)+"```\n") {
-		t.Error("docs/audit.md does not contain the current built-in policy")
+		t.Error("docs/operations/audit.md does not contain the current built-in policy")
 	}
 	blocks := regexp.MustCompile("(?s)```yaml audit.k8s.io\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	if len(blocks) != 2 {

@@ -21,7 +21,7 @@
 // server that was away or crashed continues with what the store contains.
 //
 // After a theft, there must be no time in which the old keys lead to the new ones
-// (docs/adr/0061-after-a-theft.md):
+// (docs/internals/adr/0061-after-a-theft.md):
 //
 //	ReplaceAll ──► preparing: each server makes a key with which it receives the new ones
 //	                   │ each step waits for all servers

@@ -1,5 +1,5 @@
 // Package imagerelay is the server's part of package imageshare. It finds the nodes that have an image, decides
-// whether a node may have it, and passes the content on (docs/adr/0047). It keeps nothing between requests.
+// whether a node may have it, and passes the content on (docs/internals/adr/0047). It keeps nothing between requests.
 //
 //	mux.Handle(imageshare.Path, imagerelay.New(cfg))
 package imagerelay

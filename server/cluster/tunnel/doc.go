@@ -1,5 +1,5 @@
 // Package tunnel connects to nodes behind NAT or a firewall, which cannot be dialed, through the
-// connection that each of them has opened. (docs/adr/0012)
+// connection that each of them has opened. (docs/internals/adr/0012)
 //
 //	agent                                        server
 //	GET /skiff/v1/tunnel, node's certificate ──▶ Server.ServeHTTP

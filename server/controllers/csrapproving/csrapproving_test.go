@@ -180,7 +180,7 @@ func TestNames(t *testing.T) {
 	})
 }
 
-// TestRevoked checks that a record without a key, which docs/nodes.md recommends for a stolen
+// TestRevoked checks that a record without a key, which docs/operations/nodes.md recommends for a stolen
 // machine, locks out the machine permanently, even after its Node was deleted, but allows another
 // machine to use the name.
 func TestRevoked(t *testing.T) {
@@ -224,7 +224,7 @@ func TestRevoked(t *testing.T) {
 	})
 }
 
-// revoke revokes a node's certificates as described in docs/nodes.md.
+// revoke revokes a node's certificates as described in docs/operations/nodes.md.
 func (c *cluster) revoke(node string) {
 	c.t.Helper()
 	_, err := c.admin.CoreV1().ConfigMaps(csrapproving.Namespace).Patch(c.t.Context(), csrapproving.RecordName(node),

@@ -1,5 +1,5 @@
 // Package upgrade brings the servers and then the agents of a cluster to the version in its Upgrade, one at
-// a time (docs/upgrades.md). Package internal/upgrade is the other end, on each of them.
+// a time (docs/operations/upgrades.md). Package internal/upgrade is the other end, on each of them.
 //
 // Each reconcile asks the members how they are, and takes one step. What must not be forgotten is on the members'
 // disks and in the Upgrade's status, so any leader can continue, including one that has just been upgraded.

@@ -77,7 +77,7 @@ func checkKey(key string, on bool, betas []string) error {
 	case always && !on:
 		return errors.New("stable APIs cannot be turned off, because the server's own components use them")
 	case !always && on:
-		return errors.New("this API is unknown or not implemented, see docs/beta-apis.md")
+		return errors.New("this API is unknown or not implemented, see docs/reference/beta-apis.md")
 	}
 	return nil
 }

@@ -2,7 +2,7 @@
 // these:
 //
 //	go run ./report diff     # shows differences; exits with 1 if there are regressions
-//	go run ./report accept   # writes docs/conformance.md
+//	go run ./report accept   # writes docs/reference/conformance.md
 package main
 
 import (
@@ -18,7 +18,7 @@ import (
 
 // Paths relative to the module's directory.
 const (
-	page   = "../../docs/conformance.md"
+	page   = "../../docs/reference/conformance.md"
 	others = "others.yaml" // describes the specs without the label [Conformance]
 	states = "others.txt"  // and has their results
 	last   = "../../bin/conformance/out/report.json"

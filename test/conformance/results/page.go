@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Page is docs/conformance.md: a handwritten text, and after a mark the state of each conformance spec,
+// Page is docs/reference/conformance.md: a handwritten text, and after a mark the state of each conformance spec,
 // and a table of the others.
 type Page struct {
 	Text   string
@@ -25,7 +25,7 @@ const (
 func ParsePage(text string) (Page, error) {
 	head, list, ok := strings.Cut(text, mark)
 	if !ok {
-		return Page{}, fmt.Errorf("docs/conformance.md has no line %q", strings.TrimSpace(mark))
+		return Page{}, fmt.Errorf("docs/reference/conformance.md has no line %q", strings.TrimSpace(mark))
 	}
 	p := Page{Text: head}
 	list, p.Others, _ = strings.Cut(list, others)

@@ -3,7 +3,7 @@
 //
 //	run, err := results.Read(report)      // of ginkgo --json-report
 //	run.Summarize(os.Stdout)
-//	page, err := results.ParsePage(text)  // docs/conformance.md
+//	page, err := results.ParsePage(text)  // docs/reference/conformance.md
 //	regressions := page.Specs.Compare(run)
 package results
 

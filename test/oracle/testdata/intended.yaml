@@ -58,7 +58,7 @@ custom:
   reason: upstream also records no manager if the wrong type is in the status or spec that the write ignores
 quotas:
 - difference: TestQuotasAndLimitRanges usage field \.metadata\.managedFields\..* /status/used.*
-  reason: a charge is part of the write that causes it, and not a request with a manager (docs/adr/0030-quotas-and-admission-policies.md)
+  reason: a charge is part of the write that causes it, and not a request with a manager (docs/internals/adr/0030-quotas-and-admission-policies.md)
 policies:
 - difference: TestPolicies scale .*, with an apply configuration
   reason: upstream lacks the schema of a Scale, so that such a mutation always fails

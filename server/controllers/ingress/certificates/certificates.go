@@ -1,7 +1,7 @@
 // Package certificates provides certificates for the hosts of the ingress proxy that have none.
 //
 // Each host gets one from the cluster's own CA at once. If an ACME account is configured, a certificate of that CA replaces it
-// as soon as it has been issued (docs/adr/0041-automatic-certificates.md). The keys stay in kube-system: a tenant who had them
+// as soon as it has been issued (docs/internals/adr/0041-automatic-certificates.md). The keys stay in kube-system: a tenant who had them
 // could impersonate any name for clients that trust the cluster's CA.
 package certificates
 
