@@ -11,21 +11,15 @@ TEXT       := 0x411000
 # As long as a release key, so that tests of upgrades can write theirs into a copy of the executable.
 NO_KEY     := --------------------------------------------------------
 LDFLAGS    := -s -w -funcalign 8 -T $(TEXT) -X skiff/internal/version.Skiff=$(VERSION) -X skiff/internal/version.Commit=$(COMMIT) -X skiff/internal/version.Date=$(DATE) -X skiff/internal/version.ReleaseKey=$(or $(RELEASE_PUBLIC_KEY),$(NO_KEY)) -X skiff/internal/release.URL=$(RELEASES_URL)
-GOBUILD    := scripts/overlay go build -modfile bin/skiff.mod -ldflags '$(LDFLAGS)'
+GOBUILD    := scripts/overlay go build -ldflags '$(LDFLAGS)'
 DIST_ARCHS := amd64 arm64 arm riscv64
 
 # These tags exclude parts of libraries; docs/internals/adr/0006-linked-code.md says why.
 TAGS       := grpcnotrace,hashicorpmetrics,netgo,no_rdt,nri_no_wasm,urfave_cli_no_docs,urfave_cli_no_suggest
 
-# Only these packages, which run for each request or connection, are compiled with inlining; the same ADR has the figures.
-INLINED    := std golang.org/x/... google.golang.org/protobuf/... github.com/hashicorp/... github.com/klauspost/... go.etcd.io/... \
-	k8s.io/api/core/v1 k8s.io/apimachinery/... sigs.k8s.io/json/... sigs.k8s.io/structured-merge-diff/... \
-	skiff/proxy/ingress skiff/scheduler/... skiff/store/... $(addprefix skiff/server/,api fieldmanager registry transcode)
-INLINING   := '-gcflags=all=-dwarf=false -l' $(INLINED:%='-gcflags=%=-dwarf=false')
-
 # Building, linting and testing use the same flags, so that they share the build cache.
 # The executable is stripped, so DWARF is not generated, which makes compiling 14 % faster.
-export GOFLAGS     := -trimpath -buildvcs=false -gcflags=all=-dwarf=false -tags=$(TAGS) $(INLINING) $(GOFLAGS)
+export GOFLAGS     := -trimpath -buildvcs=false -gcflags=all=-dwarf=false -tags=$(TAGS) $(GOFLAGS)
 export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
@@ -56,7 +50,6 @@ dashboard: deps
 
 .PHONY: build
 build: payload dashboard ## build bin/skiff, one executable without dynamic libraries
-	@scripts/trim-client-go
 	$(GOBUILD) -o bin/skiff .
 
 .PHONY: quickstart
@@ -247,7 +240,6 @@ dist: ## cross-build dist/skiff-ARCH for amd64, arm64, arm (v7) and riscv64, and
 	@scripts/deps $(DIST_ARCHS)
 	@scripts/payload $(DIST_ARCHS)
 	@scripts/dashboard
-	@scripts/trim-client-go
 	@mkdir -p dist
 	for arch in $(DIST_ARCHS); do GOARCH=$$arch GOARM=7 $(GOBUILD) -o dist/skiff-$$arch . || exit 1; done
 	cd dist && sha256sum $(DIST_ARCHS:%=skiff-%) >SHA256SUMS
