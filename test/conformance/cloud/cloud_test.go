@@ -53,7 +53,6 @@ func (p *provider) InstanceMetadata(_ context.Context, n *corev1.Node) (*cloudpr
 // runControllers runs upstream's controllers for nodes until the test ends, as the service account
 // that they use in a cloud controller manager.
 func runControllers(t *testing.T, server *host.Host, cloud *provider) {
-	server.Kubectl("-n", "kube-system", "create", "serviceaccount", "node-controller")
 	cfg := rest.AnonymousClientConfig(server.RESTConfig())
 	cfg.BearerToken = strings.TrimSpace(server.Kubectl("-n", "kube-system", "create", "token", "node-controller"))
 	client := kubernetes.NewForConfigOrDie(cfg)
