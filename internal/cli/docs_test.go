@@ -45,23 +45,19 @@ func TestReference(t *testing.T) {
 			t.Errorf("the flags of %s are not the server's and the agent's: %q", name, names)
 		}
 	}
+	tables := flagTables(commands, own)
 	shown := map[string]bool{"skiff check": true, "skiff kubectl": true}
 	rewritten := flagTable.ReplaceAllStringFunc(text, func(table string) string {
 		name := flagTable.FindStringSubmatch(table)[1]
-		c, ok := commands[name]
-		if !ok {
-			t.Errorf("%s has flags of %s, which is no command", reference, name)
+		if len(tables[name]) == 0 {
+			t.Errorf("%s has flags of %s, which is no command or has none of its own", reference, name)
 			return table
 		}
 		shown[name] = true
-		flags := c.Flags
-		if own[name] != nil {
-			flags = own[name]
-		}
-		return fmt.Sprintf("<!-- flags of %s -->\n%s<!-- end -->", name, flagRows(flags))
+		return fmt.Sprintf("<!-- flags of %s -->\n\n| flag | default | what it is |\n|---|---|---|\n%s\n<!-- end -->", name, strings.Join(tables[name], ""))
 	})
-	for name, c := range commands {
-		if len(c.Flags) > 0 && !shown[name] {
+	for name, rows := range tables {
+		if len(rows) > 0 && !shown[name] {
 			t.Errorf("%s has no table of the flags of %s", reference, name)
 		}
 	}
@@ -74,6 +70,27 @@ func TestReference(t *testing.T) {
 	if err := os.WriteFile(reference, []byte(rewritten), 0o644); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// flagTables returns the rows of each table. What many commands share has a table of its own, and is
+// left out of theirs. own replaces the flags of some commands.
+func flagTables(commands map[string]*cli.Command, own map[string][]cli.Flag) map[string][]string {
+	without := func(rows, others []string) []string {
+		return slices.DeleteFunc(slices.Clone(rows), func(row string) bool { return slices.Contains(others, row) })
+	}
+	common := flagRows(commands["skiff token list"].Flags)
+	tables := map[string][]string{"skiff commands": common}
+	for name, c := range commands {
+		flags := c.Flags
+		if own[name] != nil {
+			flags = own[name]
+		}
+		tables[name] = without(flagRows(flags), common)
+	}
+	server, agent := tables["skiff server"], tables["skiff agent"]
+	tables["skiff server"], tables["skiff agent"] = without(server, agent), without(agent, server)
+	tables["skiff server and agent"] = without(server, tables["skiff server"])
+	return tables
 }
 
 // TestUsageWithoutBackquotes: the library uses quoted words as the name of the flag's value.
@@ -92,10 +109,8 @@ func TestUsageWithoutBackquotes(t *testing.T) {
 	}
 }
 
-// flagRows returns flags as a Markdown table.
-func flagRows(flags []cli.Flag) string {
-	var b strings.Builder
-	b.WriteString("\n| flag | default | what it is |\n|---|---|---|\n")
+// flagRows returns flags as the rows of a Markdown table.
+func flagRows(flags []cli.Flag) (rows []string) {
 	for _, f := range flags {
 		if v, ok := f.(cli.VisibleFlag); ok && !v.IsVisible() {
 			continue
@@ -122,8 +137,7 @@ func flagRows(flags []cli.Flag) string {
 		if value != "" {
 			value = "`" + value + "`"
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(names, ", "), value, usage)
+		rows = append(rows, fmt.Sprintf("| %s | %s | %s |\n", strings.Join(names, ", "), value, usage))
 	}
-	b.WriteString("\n")
-	return b.String()
+	return rows
 }

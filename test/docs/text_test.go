@@ -170,7 +170,7 @@ func TestFootprint(t *testing.T) {
 		t.Fatal(err)
 	}
 	headers := regexp.MustCompile(`(?m)^\| release \|.*$`).FindAllString(string(page), -1)
-	rows := regexp.MustCompile(`docs/footprint\.md:\\n(\|.*?)\\n`).FindAllStringSubmatch(string(script), -1)
+	rows := regexp.MustCompile(`docs/reference/footprint\.md:\\n(\|.*?)\\n`).FindAllStringSubmatch(string(script), -1)
 	if len(headers) == 0 || len(headers) != len(rows) {
 		t.Fatalf("docs/reference/footprint.md has the tables %q, scripts/footprint prints %q", headers, rows)
 	}

@@ -83,7 +83,7 @@ func TestStolenServer(t *testing.T) {
 	})
 }
 
-// TestRestoreAfterTheft takes the steps of docs/operations/high-availability.md with a backup that has the stolen keys.
+// TestRestoreAfterTheft takes the steps of docs/operations/certificates.md with a backup that has the stolen keys.
 func TestRestoreAfterTheft(t *testing.T) {
 	t.Parallel()
 	lan := host.NewNetwork(t)
