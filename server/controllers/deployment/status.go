@@ -102,7 +102,8 @@ func (ro *rollout) setProgress(s *appsv1.DeploymentStatus, current *appsv1.Deplo
 	switch {
 	case complete(ro.d, s):
 		ro.setCondition(s, appsv1.DeploymentProgressing, corev1.ConditionTrue, reasonAvailable, who+" has successfully progressed.")
-	case progressed(&ro.d.Status, s):
+	// If the condition is still that of the last rollout, the write that recorded the beginning of this one has failed.
+	case progressed(&ro.d.Status, s), current != nil && current.Reason == reasonAvailable:
 		since := ro.now
 		if current != nil && current.Status == corev1.ConditionTrue {
 			since = current.LastTransitionTime
