@@ -100,7 +100,8 @@ func file(ar *txtar.Archive, name string) string {
 	return ""
 }
 
-// apply creates or updates the objects of a YAML file.
+// apply creates or updates the objects of a YAML file. The controllers handle each before the next one exists.
+// Otherwise, the order in which they see objects of different kinds would depend on the machine's load.
 func (s *session) apply(text string) error {
 	for _, doc := range strings.Split(text, "---\n") {
 		if strings.TrimSpace(doc) == "" {
@@ -138,6 +139,7 @@ func (s *session) apply(text string) error {
 		if err != nil {
 			return err
 		}
+		synctest.Wait()
 	}
 	return nil
 }
