@@ -145,6 +145,8 @@ func (s *site) rollWithoutErrors(t *testing.T, b browser) {
 			}
 		})
 	}
-	s.server.Kubectl("rollout", "restart", "daemonset", "web")
+	// Without a probe, a pod is ready before it listens, and on a busy machine the last old pod stops before that.
+	s.server.Kubectl("patch", "daemonset", "web", "-p",
+		`{"spec": {"template": {"spec": {"containers": [{"name": "box", "startupProbe": {"tcpSocket": {"port": 8080}, "periodSeconds": 1, "failureThreshold": 60}}]}}}}`)
 	s.server.Kubectl("rollout", "status", "daemonset", "web")
 }
