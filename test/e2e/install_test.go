@@ -39,6 +39,7 @@ func (b *installable) must(name string, args ...string) string {
 
 // TestInstall installs a server under each init system, reboots the box, and removes everything.
 func TestInstall(t *testing.T) {
+	t.Parallel()
 	for _, init := range container.Inits {
 		t.Run(strings.ReplaceAll(init.Name, " ", "-"), func(t *testing.T) {
 			b := newInstallable(t, init, nil)
@@ -74,6 +75,7 @@ func TestInstall(t *testing.T) {
 
 // TestInstallAgent adds a box with the line that the installation of the server has printed.
 func TestInstallAgent(t *testing.T) {
+	t.Parallel()
 	lan := host.NewNetwork(t)
 	one, two := newInstallable(t, container.Systemd, lan), newInstallable(t, container.Systemd, lan)
 	files := two.Files()
@@ -98,6 +100,7 @@ func TestInstallAgent(t *testing.T) {
 // TestInstallUpgrade replaces a running version, once with one that starts and once with a setting with
 // which it does not.
 func TestInstallUpgrade(t *testing.T) {
+	t.Parallel()
 	b := newInstallable(t, container.Systemd, nil)
 	b.must(b.downloaded, "install", "--node-name", "box")
 	process := func() string { return b.must("systemctl", "show", "--property=MainPID", "skiff") }
@@ -134,6 +137,7 @@ func TestInstallUpgrade(t *testing.T) {
 
 // TestInstallMoved moves the data directory of a service, and installs it again over what an uninstall has kept.
 func TestInstallMoved(t *testing.T) {
+	t.Parallel()
 	b := newInstallable(t, container.Systemd, nil)
 	b.must(b.downloaded, "install")
 	b.must("skiff", "kubectl", "create", "configmap", "kept")
@@ -163,6 +167,7 @@ func TestInstallMoved(t *testing.T) {
 
 // TestInstallRefused checks that a box on which skiff cannot run gets one line, and stays as it is.
 func TestInstallRefused(t *testing.T) {
+	t.Parallel()
 	b := newInstallable(t, container.Systemd, nil)
 	for name, tc := range map[string]struct {
 		prepare, undo string
@@ -195,6 +200,7 @@ func TestInstallRefused(t *testing.T) {
 
 // TestInstallReadOnlyUsr installs where /usr cannot be written to.
 func TestInstallReadOnlyUsr(t *testing.T) {
+	t.Parallel()
 	b := newInstallable(t, container.Systemd, nil)
 	b.must("mount", "-o", "remount,ro,bind", "/usr")
 	files := b.Files()

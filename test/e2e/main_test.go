@@ -15,7 +15,7 @@ import (
 )
 
 // parallel is the default number of tests that run at once.
-const parallel = 4
+const parallel = 6
 
 // manyAtOnce runs more tests at once than there are CPUs, because they mostly wait for containers.
 type manyAtOnce struct{ *testing.M }

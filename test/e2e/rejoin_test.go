@@ -283,6 +283,7 @@ func TestRestoreOneOfThree(t *testing.T) {
 // TestRejoinInstalled changes the role of a service, once with a power cut before the service is replaced, and
 // restores a backup under a service.
 func TestRejoinInstalled(t *testing.T) {
+	t.Parallel()
 	lan := host.NewNetwork(t)
 	one, two := newInstallable(t, container.Systemd, lan), newInstallable(t, container.Systemd, lan)
 	one.must(one.downloaded, "install", "--node-name", "one")

@@ -39,11 +39,14 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-const (
-	// untilTimeout has room for a loaded machine.
-	untilTimeout = time.Minute
-	untilPause   = 200 * time.Millisecond
-)
+// untilTimeout has room for a loaded machine.
+const untilTimeout = time.Minute
+
+// Pause sleeps between two checks of something that has been awaited since begin. Most checks run kubectl, which
+// costs 0.1 s of CPU time. So the pause grows, or tests that wait would take the CPUs from those that work.
+func Pause(begin time.Time) {
+	time.Sleep(min(200*time.Millisecond+time.Since(begin)/5, 1500*time.Millisecond))
+}
 
 func until(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
@@ -57,12 +60,12 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 func Until(ts *testscript.TestScript, timeout time.Duration, expression string, command ...string) {
 	wanted, err := regexp.Compile(`(?m)` + expression)
 	ts.Check(err)
-	for deadline := time.Now().Add(timeout); ; time.Sleep(untilPause) {
+	for begin := time.Now(); ; Pause(begin) {
 		err := ts.Exec(command[0], command[1:]...)
 		if err == nil && wanted.MatchString(ts.ReadFile("stdout")) {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(begin) > timeout {
 			ts.Fatalf("timeout after %s: %q did not print a match of %q; its last output:\n%s%s%v",
 				timeout, command, expression, ts.ReadFile("stdout"), ts.ReadFile("stderr"), err)
 		}

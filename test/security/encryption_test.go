@@ -20,6 +20,7 @@ import (
 	"skiff/store"
 	"skiff/store/cluster"
 	"skiff/test/e2e/host"
+	"skiff/test/script"
 )
 
 // treasure is the content of the Secrets in this test. It is long enough to be found in any file.
@@ -206,8 +207,8 @@ func TestServersKeys(t *testing.T) {
 
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
+	for begin := time.Now(); !done(); script.Pause(begin) {
+		if time.Since(begin) > time.Minute {
 			t.Fatalf("timeout after a minute: %s", what)
 		}
 	}

@@ -63,7 +63,7 @@ func (n neighbours) refused(t *testing.T, why, manifest string, flags ...string)
 // awaitEvent waits for an event of an object in the namespace mallory.
 func (n neighbours) awaitEvent(t *testing.T, object, text string) {
 	t.Helper()
-	waitFor(t, "the event "+text, func() error {
+	eventually(t, "the event "+text, func() error {
 		got := n.server.Kubectl("get", "events", "-n", "mallory", "--field-selector=involvedObject.name="+object, "-o", "jsonpath={.items[*].message}")
 		if !strings.Contains(got, text) {
 			return fmt.Errorf("%s has %q", object, got)
@@ -85,7 +85,7 @@ func serveAs(t *testing.T, h *host.Host, port, text string) {
 
 func awaitAnswer(t *testing.T, from *host.Host, address, want string) {
 	t.Helper()
-	waitFor(t, want+" responds at "+address, func() error {
+	eventually(t, want+" responds at "+address, func() error {
 		if got := answer(from, address); !strings.Contains(got, want) {
 			return fmt.Errorf("the response is %q", got)
 		}
@@ -143,7 +143,7 @@ func TestGrantedAddresses(t *testing.T) {
 		n.server.Kubectl("create", "clusterrole", "balancer", "--verb=patch", "--resource=services/status")
 		n.server.Kubectl("create", "clusterrolebinding", "balancer", "--clusterrole=balancer", "--user=balancer")
 		n.apply(t, "mallory", balancer(81))
-		waitFor(t, "another load balancer may write the status", func() error {
+		eventually(t, "another load balancer may write the status", func() error {
 			patch := `{"status": {"loadBalancer": {"ingress": [{"ip": "` + node + `"}]}}}`
 			if code, body := newTenant(t, n.server, "balancer").do(http.MethodPatch, "/api/v1/namespaces/mallory/services/balancer/status", patch); code != http.StatusOK {
 				return fmt.Errorf("%d %s", code, body)
@@ -199,7 +199,7 @@ func (n neighbours) visit(url string) string {
 
 func (n neighbours) awaitPage(t *testing.T, url, want string) {
 	t.Helper()
-	waitFor(t, url+" responds with "+want, func() error {
+	eventually(t, url+" responds with "+want, func() error {
 		got := n.visit(url)
 		if want != "OK mallory" && strings.Contains(got, "OK mallory") {
 			t.Fatalf("mallory responds at %s", url)
@@ -227,7 +227,7 @@ func TestGrantedHosts(t *testing.T) {
 
 	t.Run("rule without a host", func(t *testing.T) {
 		n.apply(t, "mallory", ingress("mallory", "hostless", "rules: [{LOGIN}]"))
-		waitFor(t, "the rule is in effect", func() error {
+		eventually(t, "the rule is in effect", func() error {
 			if got := n.visit("https://other.test/login"); !strings.Contains(got, "OK mallory") {
 				return fmt.Errorf("the response is %q", got)
 			}

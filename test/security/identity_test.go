@@ -27,6 +27,7 @@ import (
 	"skiff/agent/join"
 	"skiff/internal/pki"
 	"skiff/test/e2e/host"
+	"skiff/test/script"
 )
 
 // forgedSecret is a bootstrap token that claims to be for servers.
@@ -255,12 +256,12 @@ func requestServing(t *testing.T, clients kubernetes.Interface, m *join.NodeIden
 func eventually(t *testing.T, wanted string, check func() error) {
 	t.Helper()
 	const patience = time.Minute
-	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+	for begin := time.Now(); ; script.Pause(begin) {
 		err := check()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(begin) > patience {
 			t.Fatalf("timeout after %s: %s: %v", patience, wanted, err)
 		}
 	}

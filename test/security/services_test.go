@@ -129,7 +129,7 @@ func (t *taken) untouched(by string) {
 	t.t.Helper()
 	allowed := t.server.Addr.String() + ":80"
 	for _, h := range []*host.Host{t.server, t.agent} {
-		waitFor(t.t, by+" in force on "+h.NodeName, func() error {
+		eventually(t.t, by+" in force on "+h.NodeName, func() error {
 			if got := answer(h, allowed); !strings.Contains(got, "mallory") {
 				return fmt.Errorf("%s responds as %q", allowed, got)
 			}
@@ -196,7 +196,7 @@ func (t *taken) restartPoisoned() {
 		t.t.Fatal(err)
 	}
 	t.agent.StartAgent(t.server)
-	waitFor(t.t, "the server reaches the node that was poisoned", func() error {
+	eventually(t.t, "the server reaches the node that was poisoned", func() error {
 		if r := t.server.Run("kubectl", "get", "--raw", "/api/v1/nodes/agent/proxy/healthz"); r.Code != 0 || r.Stdout != "ok" {
 			return fmt.Errorf("%q %s", r.Stdout, r.Stderr)
 		}
@@ -220,7 +220,7 @@ func (t *taken) hostPorts() {
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"}, ObjectMeta: metav1.ObjectMeta{Name: "mallory-api"},
 		Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "box", Image: host.BoxImage, Ports: []corev1.ContainerPort{{ContainerPort: 8080, HostPort: 6443}}}}},
 	})
-	waitFor(t.t, "the scheduler refuses the API server's port", func() error {
+	eventually(t.t, "the scheduler refuses the API server's port", func() error {
 		if got := t.server.Kubectl("get", "pod", "mallory-api", "-o", "jsonpath={.status.conditions[*].message}"); !strings.Contains(got, "host port 6443/TCP is reserved for node components") {
 			return fmt.Errorf("it says %q", got)
 		}
@@ -262,18 +262,4 @@ func answer(h *host.Host, address string) string {
 		return ""
 	}
 	return string(b)
-}
-
-// waitFor fails the test if check does not succeed in time.
-func waitFor(t *testing.T, wanted string, check func() error) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("timeout after a minute: %s: %v", wanted, err)
-		}
-	}
 }
