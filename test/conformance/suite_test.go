@@ -29,6 +29,7 @@ var (
 	out      = flag.String("out", "../../bin/conformance/out", "directory for the reports and logs")
 	focus    = flag.String("focus", "", "run only specs whose names match")
 	list     = flag.String("specs", "", "run only the specs in a file, one per line")
+	part     = flag.String("part", "", "run a part of the recorded specs, such as others:2/6, and fail unless those that have passed do so again")
 	skip     = flag.String("skip-specs", "", "skip specs whose names match")
 	others   = flag.Bool("others", false, "run specs without the label [Conformance], except those that others.yaml leaves out")
 	parallel = flag.Int("parallel-specs", 4, "number of specs that run concurrently, except serial ones")
@@ -40,9 +41,16 @@ var (
 // the full log and a summary to the directory for reports.
 func TestSuite(t *testing.T) {
 	labels := "Conformance"
+	var wanted results.Specs
 	switch {
+	case *part != "":
+		wanted = choosePart(t, *part)
+		*focus, labels = named(wanted), ""
 	case *list != "":
-		*focus, labels = named(t, *list), ""
+		for line := range strings.Lines(readFile(t, *list)) {
+			wanted = append(wanted, results.Spec{Name: strings.TrimSpace(line)})
+		}
+		*focus, labels = named(wanted), ""
 	case *others:
 		*skip, labels = leftOut(t, *skip), "!Conformance"
 	}
@@ -78,20 +86,20 @@ func TestSuite(t *testing.T) {
 			t.Errorf("%s: %s: %s", s.State, s.Name, s.Why)
 		}
 	}
+	if *part != "" {
+		for _, s := range wanted.Without(specs) {
+			t.Errorf("did not run: %s", s.Name)
+		}
+	}
 }
 
-// named returns a pattern that matches the specs in a file.
-func named(t *testing.T, file string) string {
-	t.Helper()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+// named returns a pattern that matches these specs.
+func named(specs results.Specs) string {
 	var names []string
-	for line := range strings.Lines(string(text)) {
-		names = append(names, regexp.QuoteMeta(strings.TrimSpace(line)))
+	for _, s := range specs {
+		names = append(names, regexp.QuoteMeta(s.Name))
 	}
-	return "(" + strings.Join(names, "|") + ")$"
+	return "(" + strings.Join(names, "|") + `)\s*$`
 }
 
 // leftOut returns a pattern for the specs that are not run, in addition to skip.

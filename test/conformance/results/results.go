@@ -100,7 +100,7 @@ const outOfTime = "A suite timeout occurred"
 const noDefinition = "Unexpected error while creating CustomResourceDefinition"
 
 func read(r *types.SpecReport) Spec {
-	s := Spec{Name: r.FullText(), State: Missing}
+	s := Spec{Name: strings.TrimSpace(r.FullText()), State: Missing}
 	switch {
 	case r.State == types.SpecStateInterrupted, strings.HasPrefix(r.Failure.Message, outOfTime):
 		return s // the result is unknown
