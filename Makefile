@@ -64,17 +64,28 @@ check: ## lint and unit tests, without root
 test: root build ## lint, unit, integration and end-to-end tests; needs root
 	@scripts/test
 
-.PHONY: test-all
-test-all: ## all tests, including the slow ones; needs root, takes several hours
-	@scripts/test-all
+.PHONY: gate
+gate: root bin/gate ## all suites that have not passed for these sources, or those of SUITES='conformance-*' that fit into MINUTES=120; needs root
+	@set -f; exec bin/gate -minutes $(or $(MINUTES),0) $(SUITES)
+
+.PHONY: bin/gate
+bin/gate:
+	@go build -o $@ ./scripts/gate
 
 .PHONY: test-fresh
 test-fresh: root ## make check and make test on the last commit, in a new Debian that has nothing but Go; needs root, takes over an hour
-	@scripts/fresh
+	@scripts/fresh '$(RUN)'
+
+.PHONY: test-long
+test-long: root build ## the long forms of tests that make test runs, and tests that need a distribution or wait for minutes; needs root
+	SKIFF_COST=25000 SKIFF_SEQUENCES=1000 SKIFF_FAULTS=30 go test -count=1 -v -timeout 60m -run 'Test(Cost|LikeLibrary|Faults)$$' \
+		./server/api ./server/api/fieldmanager ./store/cluster
+	E2E_RENEWAL=1 go test -count=1 -v -timeout 30m -run 'Test(BehindNAT|LifeOfABox)$$' ./test/e2e ./test/install/systems
+	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -count=1 -v ./results ./cloud
 
 .PHONY: test-race
 test-race: ## test the packages with the most shared memory under the race detector
-	CGO_ENABLED=1 go test -race ./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
+	CGO_ENABLED=1 go test -race -v -timeout 30m ./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
 
 .PHONY: test-crash
 test-crash: ## kill the store 200 times, and simulate 200 power failures
@@ -92,7 +103,7 @@ test-resources: build ## end-to-end tests with cgroup v2, swap, huge pages and N
 
 .PHONY: test-kill
 test-kill: build ## kill an agent, a server and the helpers of their containers 24 times while pods are created and deleted; needs root
-	SKIFF_KILL_ROUNDS=24 go test ./test/e2e -run 'TestKilled(Helpers)?$$' -v -timeout 30m
+	SKIFF_KILL_ROUNDS=24 go test ./test/e2e -count=1 -run 'TestKilled(Helpers)?$$' -v -timeout 30m
 
 .PHONY: test-mistakes
 test-mistakes: build ## take COUNT=200 random sequences of an administrator's steps from SEED, PARALLEL=4 at a time, and check that no data is lost; needs root
@@ -108,16 +119,16 @@ test-mistakes-found: build ## show that test-mistakes finds how commit 50e71b87 
 
 .PHONY: chaos
 chaos: build ## inject failures into a server under load, 10 times each: kill, stop, full disk, power failure, wrong clock, slow disk; needs root
-	SKIFF_CHAOS_ROUNDS=10 go test ./test/e2e -run 'TestChaos$$|TestSlowDisk$$' -v -timeout 60m
+	SKIFF_CHAOS_ROUNDS=10 go test ./test/e2e -count=1 -run 'TestChaos$$|TestSlowDisk$$' -v -timeout 60m
 
 .PHONY: chaos-cluster
 chaos-cluster: build ## inject failures into one after the other of three servers under load, for TIME=1h; needs root
-	SKIFF_CHAOS_TIME=$(or $(TIME),1h) go test ./test/e2e -run 'TestClusterChaos$$|TestSlowServer$$' -v -timeout 24h
+	SKIFF_CHAOS_TIME=$(or $(TIME),1h) go test ./test/e2e -count=1 -run 'TestClusterChaos$$|TestSlowServer$$' -v -timeout 24h
 
 .PHONY: test-upgrade
 test-upgrade: build ## rolling upgrade of three servers from an earlier commit, FROM=HEAD~1, to this one; needs root
 	scripts/build-commit $(or $(FROM),HEAD~1) bin/skiff-before
-	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before go test ./test/e2e -run 'TestRollingUpgrade$$' -v
+	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before go test ./test/e2e -count=1 -run 'TestRollingUpgrade$$' -v
 
 .PHONY: bench-upgrade
 bench-upgrade: build ## measure `skiff upgrade` of three servers and two agents under load, for docs/operations/upgrades.md; needs root
@@ -155,13 +166,13 @@ test-s3: ## test backups to a bucket on a real S3 server, which is built first
 	go test -count=1 -run Bucket -v ./server/backup
 
 .PHONY: oracle
-oracle: ## compare validation, patches, apply, custom resources, admission and scheduling with upstream's code; TEST=TestObjects/pods selects a test
-	@scripts/oracle $(TEST)
+oracle: ## compare validation, patches, apply, custom resources, admission and scheduling with upstream's code; TEST=TestObjects/pods and SKIP select tests
+	@scripts/oracle '$(TEST)' '$(SKIP)'
 
 .PHONY: conformance
-conformance: build ## run upstream's conformance specs on a cluster of two nodes, or its other specs with OTHERS=yes; FOCUS and SKIP select specs, PARALLEL=4, FAMILIES=46 for dual-stack; needs root
-	@scripts/conformance $(if $(OTHERS),--csi)
-	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -run TestSuite -timeout 6h . -focus '$(FOCUS)' -skip-specs '$(SKIP)' $(if $(OTHERS),-others) -parallel-specs $(or $(PARALLEL),4) -families $(or $(FAMILIES),4)
+conformance: build ## run upstream's conformance specs on a cluster of two nodes, or its other specs with OTHERS=yes; FOCUS and SKIP select specs, PARALLEL=4, FAMILIES=46 for dual-stack; PART=others:1/6 checks recorded results; needs root
+	@scripts/conformance $(if $(OTHERS)$(filter-out conformance:%,$(PART)),--csi)
+	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -count=1 -v -run TestSuite -timeout 6h . -part '$(PART)' -focus '$(FOCUS)' -skip-specs '$(SKIP)' $(if $(OTHERS),-others) -parallel-specs $(or $(PARALLEL),4) -families $(or $(FAMILIES),4)
 
 .PHONY: conformance-diff
 conformance-diff: ## compare the last conformance run with docs/reference/conformance.md
@@ -172,7 +183,7 @@ conformance-accept: ## write the results of the last conformance run to docs/ref
 	@go run -C test/conformance ./report accept
 
 .PHONY: lint
-lint: ## formatting, vet and staticcheck
+lint: ## formatting, workflows, vet and staticcheck
 	@scripts/lint
 
 .PHONY: fleet
@@ -202,7 +213,7 @@ bench-servers: build ## compare the stores of three servers with three etcd memb
 
 .PHONY: failovers
 failovers: build ## measure COUNT=500 failovers under load, for docs/pictures/failover.svg; needs root, takes half an hour
-	SKIFF_FAILOVERS=$(or $(COUNT),500) go test ./test/e2e -run 'TestFailovers$$' -v -timeout 3h
+	SKIFF_FAILOVERS=$(or $(COUNT),500) go test ./test/e2e -count=1 -run 'TestFailovers$$' -v -timeout 3h
 
 .PHONY: bench-proxy
 bench-proxy: build ## compare services with kube-proxy in nftables mode, for docs/guides/networking.md; needs root, takes 5 minutes
@@ -245,11 +256,13 @@ dist: ## cross-build dist/skiff-ARCH for amd64, arm64, arm (v7) and riscv64, and
 	cd dist && sha256sum $(DIST_ARCHS:%=skiff-%) >SHA256SUMS
 
 .PHONY: release
-release: ## make all files of a release in dist/, signed with RELEASE_KEY=FILE; see docs/internals/releasing.md
+release: bin/gate ## make all files of a release in dist/, signed with RELEASE_KEY=FILE, once make gate has passed; without a key, TRIAL=yes does not wait for that
+	@$(if $(RELEASE_KEY),,$(if $(TRIAL),true ||)) bin/gate -check || { echo "there is no release without the gate; make release TRIAL=yes makes one to try, with a throw-away key" >&2; exit 1; }
 	go build -C scripts/release -o $(CURDIR)/bin/release .
 	@bin/release -version '$(VERSION)' -date '$(DATE)' -archs '$(DIST_ARCHS)' -url '$(RELEASES_URL)' -key '$(RELEASE_KEY)' $(MAKE) dist
 
 .PHONY: release-check
+release-check: export TRIAL := yes
 release-check: release ## make the release again in another directory, without the build cache, and compare the files
 	@scripts/release-check RELEASE_KEY='$(abspath $(RELEASE_KEY))'
 

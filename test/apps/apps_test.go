@@ -16,7 +16,7 @@ import (
 	"skiff/test/script"
 )
 
-// short are the applications that run for each change.
+// short are the applications that run without $SKIFF_APPS.
 const short = "alertmanager mosquitto"
 
 // patience has room for slow probes of charts on a loaded machine.

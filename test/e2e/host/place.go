@@ -178,22 +178,24 @@ var sweep sync.Once
 
 // sweepOnce removes what killed test runs have left behind.
 func sweepOnce(t testing.TB, binary string) {
-	sweep.Do(func() {
-		dirs, err := filepath.Glob(filepath.Join(os.TempDir(), prefix+"*"))
+	sweep.Do(func() { removeAllDead(t, binary) })
+}
+
+func removeAllDead(t testing.TB, binary string) {
+	dirs, err := filepath.Glob(filepath.Join(os.TempDir(), prefix+"*"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range dirs {
+		p, err := lockPlace(dir)
 		if err != nil {
-			t.Fatal(err)
+			continue // its process is running
 		}
-		for _, dir := range dirs {
-			p, err := lockPlace(dir)
-			if err != nil {
-				continue // its process is running
-			}
-			t.Logf("removing %s, which an earlier run left behind", dir)
-			if err := p.removeDead(binary); err != nil {
-				t.Logf("cannot remove all of it: %v", err)
-			}
+		t.Logf("removing %s, which an earlier run left behind", dir)
+		if err := p.removeDead(binary); err != nil {
+			t.Logf("cannot remove all of it: %v", err)
 		}
-	})
+	}
 }
 
 // removeDead stops everything on the host of a dead process, and removes it.

@@ -14,7 +14,7 @@ import (
 	"skiff/test/install/testrelease"
 )
 
-// distributions are those that `make test` tries. `make test-install` sets $SKIFF_DISTRIBUTIONS.
+// distributions are those that `make test-long` tries. `make test-install` sets $SKIFF_DISTRIBUTIONS.
 const distributions = "debian-12 alpine"
 
 // TestLifeOfABox installs Skiff with one line, reboots the box, adds a second one, upgrades, and
