@@ -8,7 +8,7 @@ import (
 	"skiff/internal/metric/metrictest"
 	"skiff/proxy"
 	"skiff/server/backup"
-	"skiff/server/cluster/join"
+	"skiff/server/state"
 )
 
 // silent is an Observer that ignores everything.
@@ -21,7 +21,7 @@ func (silent) Stopping()                  {}
 // TestDocumentedMetrics checks that docs/operations/metrics.md lists all metrics of a server.
 func TestDocumentedMetrics(t *testing.T) {
 	cfg := Config{
-		DataDir: t.TempDir(), NodeName: "box", HTTPSPort: 6443,
+		DataDir: t.TempDir(), NodeName: "box", BindAddress: netip.MustParseAddr("127.0.0.1"), HTTPSPort: 6443,
 		NodeIPs:      []netip.Addr{netip.MustParseAddr("127.0.0.1")},
 		ClusterCIDRs: []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16")}, ServiceCIDRs: []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")},
 		ClusterDomain: "cluster.local", DisableAgent: true,
@@ -30,32 +30,27 @@ func TestDocumentedMetrics(t *testing.T) {
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	dir, err := cfg.openDataDir()
+	cfg.HTTPSPort = 0 // any free one
+	s, err := state.Open(t.Context(), &cfg, silent{}.Step, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer dir.Close()
-	addrs, err := cfg.findAddresses()
-	if err != nil {
-		t.Fatal(err)
-	}
-	base, err := openState(t.Context(), cfg, dir, addrs, join.ServerJoinResponse{}, silent{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer base.close()
-	cp, err := newControlPlane(cfg, addrs, base)
+	defer s.Close()
+	cp, err := newControlPlane(&cfg, s, nil, silent{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cp.events.Close()
-	scheduler, err := leader{cp}.newScheduler()
-	if err != nil {
+	if err := cp.components().Validate(); err != nil {
+		t.Error(err)
+	}
+	l := newLeader(cp)
+	if err := l.makeScheduler(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	cp.api.Metrics().MustRegister(scheduler.Collector()) // registered while the server is the leader
+	cp.api.Metrics().MustRegister(l.scheduler.Collector()) // registered while the server is the leader
 	// Only create the part of the node that needs no container runtime.
-	services, err := proxy.New(cfg.nodeConfig(cfg.NodeIPs).Proxy, cp.informers)
+	services, err := proxy.New(cfg.NodeConfig(cfg.NodeIPs).Proxy, cp.informers)
 	if err != nil {
 		t.Skip(err)
 	}

@@ -10,24 +10,18 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/tools/record"
 
 	"skiff/internal/host/memory"
 	"skiff/internal/kube/nodeutil"
-	"skiff/store"
 )
 
-const (
-	// readyTimeout is how long the server waits for its node before it logs a warning.
-	readyTimeout = 2 * time.Minute
-	// healthTimeout is the timeout of the store's health check.
-	healthTimeout = 5 * time.Second
-)
+// readyTimeout is how long the server waits for its node before it logs a warning.
+const readyTimeout = 2 * time.Minute
 
 // awaitReady notifies the observer when the cluster can run pods.
-func (cp *controlPlane) awaitReady(ctx context.Context, observer Observer) error {
+func (cp *controlPlane) awaitReady(ctx context.Context) error {
+	cp.observer.Step("control plane", time.Since(cp.created))
 	if cp.kubeconfig != nil {
 		if err := cp.kubeconfig.Write(); err != nil {
 			return fmt.Errorf("write-kubeconfig: %w", err)
@@ -38,46 +32,34 @@ func (cp *controlPlane) awaitReady(ctx context.Context, observer Observer) error
 	}
 	cp.awaitStandardDefinitions(ctx)
 	summary := Summary{
-		URL: cp.addrs.url(), Kubeconfig: cp.cfg.WriteKubeconfig,
-		Token: cp.state.token.Get().String(), TokenFile: cp.cfg.tokenFile().Path(),
+		URL: cp.state.Addresses.URL(), Kubeconfig: cp.cfg.WriteKubeconfig,
+		Token: cp.state.Token.Get().String(), TokenFile: cp.cfg.AgentToken().Path(),
 		Healthy: cp.alive,
 	}
 	if cp.node != nil {
 		summary.Node = cp.cfg.NodeName
 	}
-	if !cp.cfg.Disabled("dashboard") {
+	if !cp.cfg.Disabled.Dashboard {
 		summary.Dashboard = summary.URL + "/ui/"
 	}
-	observer.Ready(summary)
+	cp.observer.Ready(summary)
 	memory.ReleaseAfterStart()
 	return nil
 }
 
 // alive returns an error if the process is unhealthy in a way that a restart may fix.
 func (cp *controlPlane) alive() error {
-	if err := cp.healthy(); err != nil || cp.node == nil {
+	if err := cp.state.Healthy(); err != nil || cp.node == nil {
 		return err
 	}
 	return cp.node.Healthy()
-}
-
-// healthy returns an error if the store does not answer. Nothing in the process works without it.
-func (cp *controlPlane) healthy() error { return answers(cp.state.store) }
-
-func answers(s store.Store) error {
-	ctx, cancel := context.WithTimeout(context.Background(), healthTimeout)
-	defer cancel()
-	if _, err := s.Count(ctx, "namespaces/"); err != nil {
-		return fmt.Errorf("the store does not answer: %w", err)
-	}
-	return nil
 }
 
 // ready waits until this server's node accepts pods and the default namespace has its service
 // account. It returns false if ctx ends first. If the controllers are disabled, it does not wait
 // for their work, because other controllers may start much later.
 func (cp *controlPlane) ready(ctx context.Context) bool {
-	controllers := !cp.cfg.Disabled("controllers")
+	controllers := !cp.cfg.Disabled.Controllers
 	if controllers && !await(ctx, cp.informers.ServiceAccounts().Informer(), isDefaultAccount, func() {
 		slog.Warn("the default service account does not exist yet, see the log for errors")
 	}) {
@@ -144,10 +126,12 @@ func awaitClosed(ctx context.Context, done <-chan struct{}, slow func()) bool {
 	}
 }
 
-// schedulerEvents adapts the server's event recorder to the scheduler.
-type schedulerEvents struct{ record.EventRecorder }
-
-// Eventf implements scheduler.Recorder.
-func (s schedulerEvents) Eventf(regarding runtime.Object, eventType, reason, _, format string, args ...any) {
-	s.EventRecorder.Eventf(regarding, eventType, reason, format, args...)
+// awaitStandardDefinitions waits until they are served, so that users can apply objects as soon as a new
+// server is ready. It gives up soon, because a policy may reject them, or the leader may not know them.
+func (cp *controlPlane) awaitStandardDefinitions(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	for _, s := range cp.cfg.StandardDefinitions() {
+		cp.crds.AwaitServed(ctx, s.Resource())
+	}
 }

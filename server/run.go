@@ -2,29 +2,42 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
-	"strconv"
 	"syscall"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"skiff/agent/node"
-	"skiff/internal/files/datadir"
 	"skiff/internal/host/userlimit"
 	"skiff/internal/host/wallclock"
-	"skiff/internal/pki"
-	"skiff/internal/upgrade"
-	"skiff/server/cluster/join"
-	"skiff/server/cluster/membership"
-	"skiff/server/cluster/peertls"
-	"skiff/server/encryption"
-	"skiff/server/encryption/kek"
+	"skiff/server/cluster/upgrader"
+	"skiff/server/config"
+	"skiff/server/state"
 )
+
+// Config configures a server.
+type Config = config.Config
+
+// Observer receives the progress of a server's start.
+type Observer = node.Observer[Summary]
+
+// Summary describes a server that is ready.
+type Summary struct {
+	// Witness is set if the server only votes. Then, only URL and Healthy are set as well.
+	Witness bool
+	// Node is the node's name, "" without an agent.
+	Node string
+	// URL is the URL of the API.
+	URL string
+	// Dashboard is the URL of the dashboard, "" if it is disabled.
+	Dashboard string
+	// Kubeconfig is the path of the administrator's kubeconfig, "" if none was written.
+	Kubeconfig string
+	// Token is the join token for agents, and TokenFile the file that stores it.
+	Token, TokenFile string
+	// Healthy returns an error if the process is unhealthy.
+	Healthy func() error
+}
 
 // Server runs a cluster's control plane and this machine's node.
 type Server struct {
@@ -45,217 +58,45 @@ func New(cfg Config, observer Observer) *Server { return &Server{cfg, observer} 
 // Components stop in the reverse order, so that each can still use those below it.
 func (s *Server) Run(ctx context.Context) error {
 	defer wallclock.Start()()
-	return s.cfg.adviseOnDisk(run(ctx, s.cfg, s.observer))
+	return adviseOnDisk(run(ctx, s.cfg, s.observer), s.cfg.DataDir)
 }
 
 func run(ctx context.Context, cfg Config, observer Observer) error {
 	userlimit.EnsureOrWarn() // before the first socket
-	if err := cfg.checkBox(); err != nil {
-		return err
-	}
-	listener, err := listen(ctx, cfg)
+	upgrades := &upgrader.Local{Member: cfg.Upgrader}
+	s, err := state.Open(ctx, &cfg, observer.Step, func(conn net.Conn) { upgrades.Serve(ctx, conn) })
 	if err != nil {
 		return err
 	}
-	defer listener.Close()
-	dir, err := cfg.openDataDir()
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	if !cfg.DisableAgent {
-		host, err := node.LockHost(cfg.NodeIPs)
-		if err != nil {
-			return err
-		}
-		defer host.Close()
-	} else {
-		node.StopLeftoverIngress(cfg.DataDir)
-	}
-	joined, err := cfg.joinServers(ctx, dir)
-	if err != nil {
-		return err
-	}
-	if cfg.Witness && joined.Store == "" {
-		return fmt.Errorf("witness: a witness joins an existing cluster: set --server and --token, and use a --data-dir without a cluster")
-	}
-	if cfg.Server != "" || joined.Store != "" {
-		if err := cfg.checkNetworks(); err != nil {
-			return err
-		}
-	}
-	addrs, err := cfg.findAddresses() // depends on the cluster's families
-	if err != nil {
-		return err
-	}
-	if err := cfg.Encryption.KeepProtection(cfg.DataDir); err != nil {
-		return err
-	}
-	if cfg.Recover {
-		if err := cfg.recoverCluster(ctx, dir); err != nil {
-			return err
-		}
-	}
-	if !cfg.DisableAgent {
-		if err := node.ClaimPodCIDRs(cfg.DataDir, cfg.ClusterCIDRs); err != nil {
-			return err
-		}
-	}
-	base, err := openState(ctx, cfg, dir, addrs, joined, observer)
-	if err != nil {
-		return err
-	}
-	defer base.close()
-	observer = base.upgrader
+	defer s.Close()
+	observer = upgradeObserver{observer, upgrades}
 	if cfg.Witness {
-		return runWitness(ctx, cfg, addrs, base, listener, observer)
+		return witness{&cfg, s, observer}.components().Run(ctx, observer.Stopping)
 	}
-	cp, err := newControlPlane(cfg, addrs, base)
+	cp, err := newControlPlane(&cfg, s, upgrades, observer)
 	if err != nil {
 		return err
 	}
-	return cp.run(ctx, listener, observer)
+	return cp.components().Run(ctx, observer.Stopping)
 }
 
-// listen opens the HTTPS port. This comes first, so that a second server on the machine does not
-// touch the first one's state.
-func listen(ctx context.Context, cfg Config) (net.Listener, error) {
-	at := net.JoinHostPort(cfg.BindAddress.String(), strconv.Itoa(cfg.HTTPSPort))
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", at)
-	if errors.Is(err, syscall.EADDRINUSE) {
-		if owner, _ := datadir.OwnerOf(cfg.DataDir); owner != nil {
-			return nil, fmt.Errorf("data-dir: %w", &datadir.InUseError{Dir: cfg.DataDir, Owner: owner})
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("https-port: cannot listen on %s, stop the process that uses the port (ss -tlnp), or choose another port: %w", at, err)
-	}
-	return l, nil
+// upgradeObserver tells an upgrade when the start has succeeded.
+type upgradeObserver struct {
+	Observer
+	upgrades *upgrader.Local
 }
 
-// state holds what the control plane is built on.
-type state struct {
-	dir *datadir.Dir
-	// addsFamily means that the configuration has an IP family that the data directory does not have yet.
-	addsFamily bool
-
-	pki   *pki.PKI
-	store datastore
-	// keys encrypt values in the store; nil on a witness.
-	keys *encryption.Keys
-	// token is the join token for agents; nil on a witness.
-	token *join.ServerJoinToken
-	// network connects the store to other servers.
-	network  *peertls.Network
-	upgrader *upgrader
-	// runtime waits until the container runtime has started, which takes longest on the first
-	// start; nil without an agent.
-	runtime func() (*node.Runtime, error)
+// Ready implements Observer.
+func (o upgradeObserver) Ready(s Summary) {
+	o.upgrades.Ready(s.Healthy)
+	o.Observer.Ready(s)
 }
 
-// openState opens the independent parts concurrently, because each of them waits for the disk.
-// joined describes the cluster if this server has joined one.
-func openState(ctx context.Context, cfg Config, dir *datadir.Dir, addrs *addresses, joined join.ServerJoinResponse, observer Observer) (*state, error) {
-	s := &state{dir: dir, network: peertls.New(func() string { return addrs.hostPort() })}
-	s.upgrader = &upgrader{Observer: observer, member: cfg.Upgrader}
-	s.network.HandleProtocol(upgrade.Protocol, func(conn net.Conn) { s.upgrader.serve(ctx, conn) })
-	if !cfg.DisableAgent {
-		s.runtime = node.StartRuntime(cfg.nodeConfig(nil), func(took time.Duration) { observer.Step("container runtime", took) })
-	}
-	var g errgroup.Group
-	timed := func(what string, f func() error) {
-		g.Go(func() error {
-			begin := time.Now()
-			if err := f(); err != nil {
-				return err
-			}
-			observer.Step(what, time.Since(begin))
-			return nil
-		})
-	}
-	timed("identities", func() (err error) {
-		if s.pki, err = pki.Open(pki.Config{Dir: datadir.PKI(cfg.DataDir)}); err != nil {
-			return err
-		}
-		if err := s.network.SetIdentity(s.pki, cfg.NodeName); err != nil {
-			return err
-		}
-		if !cfg.Witness { // agents do not join through a witness
-			s.token, err = join.OpenServerJoinToken(cfg.tokenFile(), s.pki.Server, cfg.NodeName)
-		}
+// adviseOnDisk adds advice to an error that a full disk has caused. Everything acknowledged is on
+// the disk, so that a restart can continue.
+func adviseOnDisk(err error, dataDir string) error {
+	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return err
-	})
-	timed("store", func() (err error) {
-		s.store, err = cfg.openDatastore(ctx, s.network, addrs, joined)
-		return err
-	})
-	var key *kek.Key
-	if !cfg.Witness {
-		g.Go(func() (err error) {
-			key, err = cfg.Encryption.KEK(cfg.DataDir).Open(ctx)
-			return err
-		})
 	}
-	err := g.Wait()
-	if err == nil {
-		err = cfg.mark(dir, s)
-	}
-	if err == nil && !cfg.Witness {
-		s.keys, err = cfg.openKeys(ctx, s.store, key)
-	}
-	if err != nil {
-		s.close()
-		return nil, err
-	}
-	return s, nil
-}
-
-// close closes everything in the reverse order of use.
-func (s *state) close() {
-	var errs []error
-	if s.runtime != nil {
-		if rt, err := s.runtime(); err == nil { // the error was reported where the runtime is used
-			errs = append(errs, rt.Close())
-		}
-	}
-	if s.store != nil {
-		errs = append(errs, s.store.Close())
-	}
-	if err := errors.Join(errs...); err != nil {
-		slog.Error("shutdown failed", "err", err)
-	}
-}
-
-// tlsConfig returns the configuration for the HTTPS port. network handles connections from other
-// servers; all others get cert.
-func tlsConfig(cert *pki.Certificate, network *peertls.Network) *tls.Config {
-	return &tls.Config{
-		MinVersion:         tls.VersionTLS12,
-		ClientAuth:         tls.RequestClientCert,
-		GetCertificate:     cert.GetCertificate,
-		GetConfigForClient: network.ConfigFor,
-		NextProtos:         []string{"h2", "http/1.1"},
-	}
-}
-
-// openKeys opens the keys that encrypt values in the store.
-func (c *Config) openKeys(ctx context.Context, s datastore, key *kek.Key) (*encryption.Keys, error) {
-	return encryption.Open(ctx, encryption.Config{
-		Store: s, Server: c.NodeName, KEK: c.Encryption.KEK(c.DataDir),
-		Resources: c.Encryption.Resources,
-		Identity:  func() (string, error) { return pki.Secret(datadir.PKI(c.DataDir), "encryption") },
-		Members:   func(ctx context.Context) []string { return keyHolders(s.Servers(ctx)) },
-		Log:       slog.Default(),
-	}, key)
-}
-
-// keyHolders returns the names of the servers that need the encryption keys. A witness does not,
-// because it does not serve the API.
-func keyHolders(servers []membership.Member) (names []string) {
-	for _, s := range servers {
-		if !s.Witness {
-			names = append(names, s.ID)
-		}
-	}
-	return names
+	return fmt.Errorf("%w: no data is lost, free disk space (`df -h %s`) and restart", err, dataDir)
 }

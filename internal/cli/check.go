@@ -76,7 +76,7 @@ func serverBox(c *cli.Context) (check.Box, error) {
 	}
 	box := check.Box{
 		DataDir: cfg.DataDir, Role: datadir.Server, Overlay: cfg.Overlay, Built: version.Built(), Address: cfg.Address, Interface: cfg.Node.Interface,
-		Node: !cfg.DisableAgent, DNS: !cfg.DisableAgent && !cfg.Disabled("dns"), VolumeDirs: cfg.Node.Volumes.OtherDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
+		Node: !cfg.DisableAgent, DNS: !cfg.DisableAgent && !cfg.Disabled.DNS, VolumeDirs: cfg.Node.Volumes.OtherDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
 		Ports:  []check.Port{{At: netip.AddrPortFrom(cfg.BindAddress, uint16(cfg.HTTPSPort)), Or: "choose another --https-port"}},
 		Own:    map[string][]netip.Addr{originOf(c, "node-ip"): cfg.NodeIPs, originOf(c, "bind-address"): {cfg.BindAddress}},
 		Ranges: node.Ranges(string(cfg.Overlay), cfg.ClusterCIDRs, cfg.ServiceCIDRs),

@@ -8,8 +8,8 @@ import (
 
 	"skiff/internal/cli/install"
 	"skiff/proxy/overlay"
-	"skiff/server"
 	"skiff/server/auth/audit"
+	"skiff/server/config"
 )
 
 // Names of the flags that code refers to more than once.
@@ -151,8 +151,8 @@ func controlPlaneFlags() []cli.Flag {
 		stringFlag("acme-server", "", "URL of the ACME directory (default: that of Let's Encrypt)"),
 		stringFlag("acme-ca-file", "", "file with more CAs to verify acme-server and acme-dns-webhook"),
 		stringFlag("acme-dns-webhook", "", "URL of a service that publishes DNS records for ACME, for wildcards and for sites that the internet cannot reach"),
-		listFlag("enable", "optional API to install: "+strings.Join(server.OptionalAPIs, ", ")),
-		listFlag("disable", "component to disable: "+strings.Join(server.Parts, ", ")),
+		listFlag("enable", "optional API to install: "+strings.Join(config.OptionalAPIs, ", ")),
+		listFlag("disable", "component to disable: "+strings.Join(config.Parts, ", ")),
 		stringFlag(flagWriteKubeconfig, defaultKubeconfig, "file to write the administrator's credentials to, with mode 0600"),
 	}
 }

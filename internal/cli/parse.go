@@ -18,9 +18,9 @@ import (
 	"skiff/agent/node"
 	"skiff/internal/network/tlsconfig"
 	"skiff/proxy/overlay"
-	"skiff/server"
 	"skiff/server/auth/audit"
 	"skiff/server/backup"
+	"skiff/server/config"
 	"skiff/server/controllers/loadbalancer"
 )
 
@@ -321,7 +321,7 @@ func (p *parser) labels(flag string) map[string]string {
 		if msgs := validation.IsValidLabelValue(value); len(msgs) > 0 {
 			p.badf(flag, "invalid label value %q: %s", value, msgs[0])
 		}
-		if server.ReservedLabel(key) {
+		if config.ReservedLabel(key) {
 			p.badf(flag, "a node may not set the label %s on itself; once it has joined, run: skiff kubectl label node NAME %s", key, s)
 		}
 		labels[key] = value

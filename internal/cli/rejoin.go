@@ -24,6 +24,7 @@ import (
 	"skiff/internal/pki"
 	"skiff/server"
 	"skiff/server/cluster/membership"
+	"skiff/server/state"
 )
 
 func rejoinCommand() *cli.Command {
@@ -262,7 +263,7 @@ func (j *rejoin) asServer(ctx context.Context) (authority string, err error) {
 		return "", err
 	}
 	j.server.NodeName = j.Name
-	return j.server.Rejoin(ctx, j.Staged(), j.was.ServedBy(), membership.Rejoin{NodeKey: key, Stop: func() error { return j.stop(ctx) }})
+	return state.Rejoin(ctx, *j.server, j.Staged(), j.was.ServedBy(), membership.Rejoin{NodeKey: key, Stop: func() error { return j.stop(ctx) }})
 }
 
 // asAgent stages the state of an agent, and stops the box. own is set if it stays in its cluster.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"skiff/server"
 	"skiff/server/auth/authn"
 	"skiff/server/auth/authn/oidc"
+	"skiff/server/config"
 	"skiff/server/registry/builtin"
 )
 
@@ -66,8 +66,8 @@ func (p *parser) authentication() authn.Options {
 	}
 }
 
-func (p *parser) admission() server.AdmissionConfig {
-	return server.AdmissionConfig{
+func (p *parser) admission() config.Admission {
+	return config.Admission{
 		Enable: p.list("enable-admission-plugins"), Disable: p.list("disable-admission-plugins"),
 		File: p.String("admission-control-config-file"), PodSecurity: p.String("pod-security"),
 	}

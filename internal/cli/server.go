@@ -16,6 +16,7 @@ import (
 	"skiff/proxy/overlay"
 	"skiff/server"
 	"skiff/server/auth/authz"
+	"skiff/server/config"
 	"skiff/server/controllers/ingress"
 	"skiff/server/controllers/ingress/certificates"
 	"skiff/server/encryption"
@@ -131,7 +132,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 			Email: c.String("acme-email"), Server: c.String("acme-server"), CAFile: c.String("acme-ca-file"), DNSWebhook: c.String("acme-dns-webhook"),
 		}},
 		Node: p.node(),
-		NodeLoss: server.NodeLoss{
+		NodeLoss: config.NodeLoss{
 			MonitorGrace: p.duration("node-monitor-grace-period"),
 			NotReady:     p.seconds("default-not-ready-toleration-seconds"),
 			Unreachable:  p.seconds("default-unreachable-toleration-seconds"),
@@ -139,7 +140,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 		Authentication: p.authentication(),
 		Authorization:  authz.Options{File: c.String("authorization-config")},
 		Admission:      p.admission(),
-		API: server.APIConfig{
+		API: config.API{
 			TLS: p.tls(), Profiling: c.Bool("profiling"), GoawayChance: p.fraction("goaway-chance"), RuntimeConfig: p.runtimeConfig(),
 			MaxRequests: p.number("max-requests-inflight"), MaxMutatingRequests: p.number("max-mutating-requests-inflight"), NamespaceMemory: p.namespaceMemory(),
 		},

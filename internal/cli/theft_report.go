@@ -17,8 +17,8 @@ import (
 
 	"skiff/internal/files/datadir"
 	"skiff/internal/protocol/ingressconfig"
-	"skiff/server"
 	"skiff/server/cluster/join"
+	"skiff/server/config"
 	"skiff/server/controllers/ingress/certificates"
 )
 
@@ -56,8 +56,8 @@ func (t *theft) findLeft(ctx context.Context, r *theftReport) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	var running server.Settings // it may have had flags and variables
-	err = errors.Join(err, t.call(ctx, "GET", server.SettingsPath, nil, &running))
+	var running config.Settings // it may have had flags and variables
+	err = errors.Join(err, t.call(ctx, "GET", config.SettingsPath, nil, &running))
 	for _, key := range slices.Sorted(maps.Keys(usersCredentials)) {
 		inBucket := key == "backup-s3-secret-key" && strings.HasPrefix(running.Flags[flagBackupTo], "s3://")
 		if settings[key] != nil || running.Flags[key] != "" || inBucket {

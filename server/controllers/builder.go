@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	accounts "k8s.io/apiserver/pkg/authentication/serviceaccount"
 	"k8s.io/client-go/tools/record"
 
@@ -37,8 +36,6 @@ type builder struct {
 	user *identity.User
 	list []reconcile.Controller
 	err  error
-	// seen are told of each resource that has objects.
-	seen []func(schema.GroupResource)
 }
 
 func (b *builder) add(list ...reconcile.Controller) {
@@ -58,8 +55,6 @@ func (b *builder) try(c reconcile.Controller, err error) {
 func (b *builder) events(component string) record.EventRecorder {
 	return b.Events.NewRecorderAs(b.user, component)
 }
-
-func (b *builder) onSeen(f func(schema.GroupResource)) { b.seen = append(b.seen, f) }
 
 // controllerAccounts adds the controller that creates the service accounts of the others.
 func (b *builder) controllerAccounts() {
@@ -117,27 +112,21 @@ func (b *builder) serviceAddresses() {
 }
 
 func (b *builder) ingress() {
-	c := ingress.New(ingress.Config{
+	b.add(ingress.New(ingress.Config{
 		Options: b.Ingress, Disabled: b.DisableIngress, LoadBalancers: b.LoadBalancer.HasPools(), ReservedPorts: b.ReservedPorts, IsServer: b.IsServer,
 		Client: b.Client, Dynamic: b.Dynamic, Definitions: b.Definitions, Informers: b.Informers, Events: b.events("ingress-controller"), Clock: b.Clock,
-	})
-	b.add(c.List()...)
-	b.onSeen(c.Seen)
+	})...)
 }
 
 func (b *builder) charts() {
-	c := helm.New(helm.Config{
+	b.add(helm.New(helm.Config{
 		Helm: b.Helm, HasOwnDefinition: b.HasOwnHelmDefinition,
 		Client: b.Client, Dynamic: b.Dynamic, Metadata: b.Metadata, Definitions: b.Definitions, Events: b.events("helm-controller"),
-	})
-	b.add(c.Placeholder())
-	b.onSeen(c.Seen)
+	}))
 }
 
 func (b *builder) upgrades() {
-	c := upgrade.New(b.Upgrade, b.Dynamic, b.Definitions, b.Informers, b.Clock)
-	b.add(c.Placeholder())
-	b.onSeen(c.Seen)
+	b.add(upgrade.New(b.Upgrade, b.Dynamic, b.Definitions, b.Informers, b.Clock))
 }
 
 func (b *builder) leaderElection() {
@@ -160,10 +149,5 @@ func (b *builder) garbageCollector() {
 	b.add(garbagecollector.New(garbagecollector.Config{
 		Discovery: b.Client.Discovery(), Metadata: b.Metadata, Shared: sharedInformers(b.Informers), Usage: b.CustomResources,
 		DiscoveryChanged: b.DiscoveryChanged, Aggregated: b.IsAggregated, Events: b.events("garbage-collector-controller"), Clock: b.Clock, Logger: b.Logger,
-		Seen: func(r schema.GroupResource) {
-			for _, seen := range b.seen {
-				seen(r)
-			}
-		},
 	}))
 }

@@ -60,7 +60,7 @@ func TestLostNode(t *testing.T) {
 }
 
 // TestIdleGoroutines limits the number of goroutines while all controllers are idle. Apart from the
-// informers, only the garbage collector needs any.
+// informers, only the garbage collector needs any, and eight wait for the first object of a resource.
 func TestIdleGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before := runtime.NumGoroutine()
@@ -73,7 +73,7 @@ func TestIdleGoroutines(t *testing.T) {
 		synctest.Wait()
 		idle := runtime.NumGoroutine() - before
 		t.Logf("%d goroutines while idle", idle)
-		if idle > 410 {
+		if idle > 418 {
 			t.Errorf("%d goroutines while idle", idle)
 		}
 		stop()

@@ -32,16 +32,12 @@ func (b *builder) forDevices(name string, build func(record.EventRecorder) (reco
 		c, err := build(events)
 		return []reconcile.Controller{c}, err
 	})
-	b.add(reconcile.Controller{Name: name, Lazy: lazy, Sources: []reconcile.Source{
+	neededBy := []schema.GroupResource{resourcev1.Resource("resourceclaims"), resourcev1.Resource("devicetaintrules")}
+	b.add(reconcile.Controller{Name: name, Lazy: lazy, NeededBy: neededBy, Sources: []reconcile.Source{
 		reconcile.Watch(b.Informers.Pods().Informer(), func(_, pod *corev1.Pod, need func(string)) {
 			if pod != nil && len(pod.Spec.ResourceClaims) > 0 {
 				need(pod.Name)
 			}
 		}),
 	}})
-	b.onSeen(func(r schema.GroupResource) {
-		if r == resourcev1.Resource("resourceclaims") || r == resourcev1.Resource("devicetaintrules") {
-			lazy.Need()
-		}
-	})
 }

@@ -33,9 +33,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/internal/pki"
-	"skiff/server"
 	"skiff/server/auth/authn/token"
 	"skiff/server/backup"
+	"skiff/server/cluster/peertls"
 	"skiff/test/e2e/host"
 )
 
@@ -366,7 +366,7 @@ func (m *robber) peer(cert *tls.Certificate) func() error {
 			return err
 		}
 		conf := m.tlsConfig(cert)
-		conf.NextProtos = []string{server.PeerProtocol}
+		conf.NextProtos = []string{peertls.Protocol}
 		conn := tls.Client(raw, conf)
 		defer conn.Close()
 		if err := conn.Handshake(); err != nil {

@@ -117,6 +117,11 @@ var rules = []rule{
 
 	{"server", append([]string{"server/...", "store/...", "scheduler", "agent/...", "proxy/...", "internal/programs", "internal/protocol/tunnelproto"}, access...),
 		"only this package wires the components of a server; the box's node runs in the same process, and a server joins with a token like an agent"},
+	{"server/component", nil, "the order of start and stop does not depend on what the components do"},
+	{"server/auth/credentials", []string{"server/auth/authn/token", "server/cluster/carotation", "server/cluster/join", "server/controllers/...", "internal/pki", "store"},
+		"one guard stands before everything that accepts, signs or stores the cluster's credentials"},
+	{"server/cluster/ranges", append([]string{"server/config"}, access...), "a server's ranges are compared with the cluster's through the API"},
+	{"server/cluster/upgrader", []string{"server/cluster/tunnel", "server/controllers/upgrade", "server/state"}, "the controller reaches servers through the store's network, and agents through tunnels"},
 	{"server/api", []string{"server/admission", "server/auth/audit", "server/api/discovery", "server/api/fieldmanager", "server/api/flowcontrol", "server/api/openapi", "server/registry", "server/api/transcode", "server/api/typeconverter", "server/api/websocket", "server/api/weight", "store", "internal/protocol/clusterinfo"},
 		"verbs work with any resource: they depend on the registry, not on its kinds"},
 	{"server/api/openapi", []string{"server/api", "server/registry", "server/api/openapi/..."}, "the OpenAPI documents describe the resources that the API serves"},

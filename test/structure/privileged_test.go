@@ -14,25 +14,18 @@ import (
 // sure that nothing that a tenant writes decides what it writes. Otherwise, use an account with a role.
 var privileged = map[string]string{
 	"internal/kube/identity/identity.go":     "defines the API server's loopback",
-	"server/controlplane.go":                 "the loopback: shared informers, lookups of admission, the usage of quotas, join tokens, and `skiff volume`",
-	"server/access.go":                       "the loopback: lookups of authentication and authorization",
-	"server/aggregation.go":                  "the loopback: APIServices",
-	"server/customresources.go":              "the loopback: the status of definitions, and their finalizer",
-	"server/families.go":                     "the loopback reads the cluster's settings",
-	"server/images.go":                       "the loopback reads what a node may pull",
-	"server/lead.go":                         "the loopback writes the default objects",
-	"server/networkpolicy.go":                "the loopback reads cluster-wide policies",
-	"server/nodeapproval.go":                 "the loopback: the keys of nodes, for authentication, and a node that leaves",
-	"server/roles.go":                        "the loopback reads the default roles",
+	"server/controlplane.go":                 "the loopback: shared informers, and the cluster's ranges",
+	"server/api.go":                          "the loopback: lookups of admission, the usage of quotas, APIServices, cluster-wide policies, join tokens, what a node may pull, and `skiff volume`",
+	"server/auth.go":                         "the loopback: lookups of authentication and authorization, the keys of nodes, join tokens, and `skiff certificate rotate-ca`",
+	"server/nodes.go":                        "the loopback reads the DNS configuration; an administrator's order: a server is removed or demoted",
+	"server/leader.go":                       "the loopback writes and reads the default objects; an administrator's order: `skiff certificate replace-all`",
+	"server/controllers.go":                  "the loopback: APIServices, the status of definitions, and their finalizer",
 	"server/extensions/aggregator/client.go": "the loopback of upstream's aggregator, which reads discovery documents",
 	"internal/pki/identity.go":               "the certificates of the administrator, and of the API server as a client of nodes",
 
 	"server/controllers/controllers.go":             "what upstream runs in its API server; TestUsers there has the list",
 	"server/controllers/servicecidr/servicecidr.go": "the loopback creates the default range from the server's flags",
 
-	"server/ca_rotation.go":              "an administrator's order: `skiff certificate rotate-ca`",
-	"server/theft.go":                    "an administrator's order: `skiff certificate replace-all`",
-	"server/members.go":                  "an administrator's order: a server is removed or demoted",
 	"server/manifests.go":                "an administrator's order: the files in a server's data directory",
 	"server/controllers/helm/process.go": "an administrator's order: a HelmChart, which HelmChartRestriction leaves to administrators",
 

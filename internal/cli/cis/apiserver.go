@@ -12,7 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/server"
+	"skiff/server/config"
 )
 
 const noEtcd = "there is no etcd: the store is part of the server's process"
@@ -213,10 +213,10 @@ func auditLog(_ context.Context, t *Target) finding {
 	switch {
 	case err != nil:
 		return unknown(err)
-	case !ok || where == server.NoAuditLog:
+	case !ok || where == config.NoAuditLog:
 		return fail("there is none", "leave out --audit-log-path")
 	case where == "":
-		where = t.in(server.DefaultAuditLog)
+		where = t.in(config.DefaultAuditLog)
 	}
 	return pass("it is written to %s", where)
 }

@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"skiff/internal/pki"
-	"skiff/server"
+	"skiff/server/config"
 )
 
 // TestControls checks that all controls of the benchmark exist once, in order.
@@ -89,8 +89,8 @@ func target(t *testing.T) *Target {
 		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "kube-root-ca.crt"}},
 	)}
 	tgt.Open(t.Context())
-	tgt.settings = func() (server.Settings, error) {
-		return server.Settings{Flags: map[string]string{"audit-log-maxage": "7"}}, nil
+	tgt.settings = func() (config.Settings, error) {
+		return config.Settings{Flags: map[string]string{"audit-log-maxage": "7"}}, nil
 	}
 	return tgt
 }

@@ -14,7 +14,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/server"
+	"skiff/server/cluster/peertls"
 	"skiff/store/etcd"
 )
 
@@ -47,7 +47,7 @@ func peersOnly(ctx context.Context, t *Target) finding {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	dialer := tls.Dialer{Config: &tls.Config{NextProtos: []string{server.PeerProtocol}, InsecureSkipVerify: true}} //nolint:gosec // nothing is sent
+	dialer := tls.Dialer{Config: &tls.Config{NextProtos: []string{peertls.Protocol}, InsecureSkipVerify: true}} //nolint:gosec // nothing is sent
 	conn, err := dialer.DialContext(ctx, "tcp", address)
 	if err == nil {
 		defer conn.Close()

@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
-	"skiff/server"
+	"skiff/server/config"
 )
 
 // Target is the server and the cluster to check.
@@ -26,7 +26,7 @@ type Target struct {
 	Config *rest.Config
 	Client kubernetes.Interface
 
-	settings   func() (server.Settings, error)
+	settings   func() (config.Settings, error)
 	roles      func() (*roles, error)
 	pods       func() ([]corev1.Pod, error)
 	namespaces func() ([]string, error)
@@ -47,8 +47,8 @@ type binding struct {
 
 // Open prepares a target, so that data that several controls need is read only once.
 func (t *Target) Open(ctx context.Context) *Target {
-	t.settings = sync.OnceValues(func() (s server.Settings, err error) {
-		result := t.Client.Discovery().RESTClient().Get().AbsPath(server.SettingsPath).Do(ctx)
+	t.settings = sync.OnceValues(func() (s config.Settings, err error) {
+		result := t.Client.Discovery().RESTClient().Get().AbsPath(config.SettingsPath).Do(ctx)
 		if err := result.Error(); err != nil { // unlike that of DoRaw, it has the server's message
 			return s, fmt.Errorf("get the server's settings: %w", err)
 		}

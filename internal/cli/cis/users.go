@@ -7,7 +7,7 @@ import (
 	authenticationv1 "k8s.io/api/authentication/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/server"
+	"skiff/server/config"
 )
 
 var users = []control{
@@ -49,7 +49,7 @@ func auditPolicy(_ context.Context, t *Target) finding {
 	}
 	file, _, _ := t.flag("audit-policy-file")
 	switch {
-	case !ok || where == server.NoAuditLog:
+	case !ok || where == config.NoAuditLog:
 		return fail("there is no audit log", "leave out --audit-log-path")
 	case file != "":
 		return warn("it is "+file, "check that it logs changes, exec and proxies, reads of Secrets, and refused requests")

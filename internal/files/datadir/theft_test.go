@@ -30,7 +30,7 @@ func TestEntriesAfterTheft(t *testing.T) {
 	decided := slices.Concat(slices.Collect(maps.Values(afterTheft))...)
 	for _, entry := range slices.Concat(state, early, saved) {
 		if !slices.ContainsFunc(decided, func(d string) bool { return d == entry || strings.HasSuffix(d, "/") && strings.HasPrefix(entry, d) }) {
-			t.Errorf("%s: if it has a secret, replace that in server/theft.go, and compare it in TestCopiedDisk; then add it to afterTheft", entry)
+			t.Errorf("%s: if it has a secret, replace that in server/auth.go (leaveKeys), and compare it in TestCopiedDisk; then add it to afterTheft", entry)
 		}
 	}
 }

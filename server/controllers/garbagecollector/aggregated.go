@@ -48,9 +48,6 @@ func (m *monitor) put(o metav1.Object) {
 		return
 	}
 	m.c.changed(m.res.gvr, nil, o, m.enqueue)
-	if m.c.Seen != nil {
-		m.c.Seen(m.res.gvr.GroupResource())
-	}
 }
 
 // hasRoom reports whether the graph can take an object of an aggregated server.

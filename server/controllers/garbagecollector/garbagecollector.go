@@ -45,10 +45,7 @@ type Config struct {
 	// Shared contains the process's shared informers by resource.
 	Shared map[schema.GroupVersionResource]cache.SharedIndexInformer
 	// Usage may be nil. Then all custom resources are monitored.
-	Usage Usage
-	// Seen, if not nil, is called for each added or updated object of a resource that is not in Shared.
-	// It lets others learn that a resource is in use without a watch of their own. It must not block.
-	Seen   func(schema.GroupResource)
+	Usage  Usage
 	Events record.EventRecorder
 	Clock  clock.PassiveClock
 	Logger *slog.Logger

@@ -50,27 +50,13 @@ type Config struct {
 	Events      record.EventRecorder
 }
 
-// Controller starts the controller when it is needed.
-type Controller struct {
-	cfg  Config
-	lazy *reconcile.Lazy
-}
-
-// New returns a Controller.
-func New(cfg Config) *Controller {
-	return &Controller{cfg, reconcile.NewLazy(func() ([]reconcile.Controller, error) { return newController(cfg) })}
-}
-
-// Placeholder returns the entry in the list of controllers.
-func (c *Controller) Placeholder() reconcile.Controller {
-	return reconcile.Controller{Name: "helm", Lazy: c.lazy}
-}
-
-// Seen starts the controller if a resource with objects is that of HelmCharts.
-func (c *Controller) Seen(r schema.GroupResource) {
-	if c.cfg.Helm != nil && r == helmchart.Charts.GroupResource() {
-		c.lazy.Need()
+// New returns the controller, which starts with the cluster's first HelmChart.
+func New(cfg Config) reconcile.Controller {
+	c := reconcile.Controller{Name: "helm", Lazy: reconcile.NewLazy(func() ([]reconcile.Controller, error) { return newController(cfg) })}
+	if cfg.Helm != nil {
+		c.NeededBy = []schema.GroupResource{helmchart.Charts.GroupResource()}
 	}
+	return c
 }
 
 // The indexes of charts and their configs. The keys are namespace/name.

@@ -55,51 +55,35 @@ type Config struct {
 	Clock       clock.WithDelayedExecution
 }
 
-// Controllers are the controllers of the ingress proxy.
-type Controllers struct {
-	cfg  Config
-	lazy *reconcile.Lazy
-}
-
-// New returns the controllers.
-func New(cfg Config) *Controllers {
-	return &Controllers{cfg, reconcile.NewLazy(func() ([]reconcile.Controller, error) { return newReconciler(cfg).controllers(), nil })}
-}
-
-// List returns their entries in the list of controllers.
-func (c *Controllers) List() []reconcile.Controller {
-	return []reconcile.Controller{
-		{Name: "ingress-class", Keys: []string{ClassName}, Reconciler: reconcile.Func(c.reconcileClass)},
+// New returns the controllers of the ingress proxy. All but that of its class start with the first Ingress or GatewayClass.
+func New(cfg Config) []reconcile.Controller {
+	routes := reconcile.Controller{
+		Name: "ingress", Lazy: reconcile.NewLazy(func() ([]reconcile.Controller, error) { return newReconciler(cfg).controllers(), nil }),
 		// After a change of the leader, the last Ingress may be gone and its configuration still there.
-		{Name: "ingress", Lazy: c.lazy, Sources: []reconcile.Source{
-			reconcile.ForOne(c.cfg.Informers.Services().Informer(), ingressconfig.Namespace+"/"+ingressconfig.ServiceName),
-		}},
+		Sources: []reconcile.Source{reconcile.ForOne(cfg.Informers.Services().Informer(), ingressconfig.Namespace+"/"+ingressconfig.ServiceName)},
 	}
-}
-
-// Seen starts the controllers if they are responsible for objects of a resource.
-func (c *Controllers) Seen(r schema.GroupResource) {
-	if !c.cfg.Disabled && (r == networkingv1.Resource("ingresses") || r == gatewayv1.Resource("gatewayclasses")) {
-		c.lazy.Need()
+	if !cfg.Disabled {
+		routes.NeededBy = []schema.GroupResource{networkingv1.Resource("ingresses"), gatewayv1.Resource("gatewayclasses")}
 	}
+	return []reconcile.Controller{{Name: "ingress-class", Keys: []string{ClassName}, Reconciler: reconcile.Func(cfg.reconcileClass)}, routes}
 }
 
 // reconcileClass creates the IngressClass when a leader starts. It is only the default if the cluster has no other class,
 // so that an upgrade does not take Ingresses from an installed controller.
-func (c *Controllers) reconcileClass(ctx context.Context, _ string) (reconcile.Result, error) {
-	api := c.cfg.Client.NetworkingV1().IngressClasses()
+func (c Config) reconcileClass(ctx context.Context, _ string) (reconcile.Result, error) {
+	api := c.Client.NetworkingV1().IngressClasses()
 	classes, err := api.List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return reconcile.Result{}, err
 	}
 	for i := range classes.Items {
-		if class := &classes.Items[i]; class.Name == ClassName && c.cfg.Disabled && class.Spec.Controller == translate.IngressController {
+		if class := &classes.Items[i]; class.Name == ClassName && c.Disabled && class.Spec.Controller == translate.IngressController {
 			return reconcile.Result{}, reconcile.IgnoreNotFound(api.Delete(ctx, ClassName, metav1.DeleteOptions{}))
 		} else if class.Name == ClassName {
 			return reconcile.Result{}, nil
 		}
 	}
-	if c.cfg.Disabled {
+	if c.Disabled {
 		return reconcile.Result{}, nil
 	}
 	_, err = api.Create(ctx, &networkingv1.IngressClass{

@@ -25,8 +25,8 @@ func build(e controllertest.Env) ([]reconcile.Controller, error) {
 	c := ingress.New(ingress.Config{
 		Client: e.Client, Definitions: noDefinitions{}, Informers: e.Informers, Events: e.Events, Clock: e.Clock, IsServer: func(node string) bool { return node == "server" },
 	})
-	c.Seen(schema.GroupResource{Group: "networking.k8s.io", Resource: "ingresses"})
-	return c.List(), nil
+	c[1].Lazy.Need()
+	return c, nil
 }
 
 func TestScripts(t *testing.T) { controllertest.Script(t, build) }

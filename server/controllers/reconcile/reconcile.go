@@ -27,6 +27,7 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/cache"
 
 	"skiff/internal/kube/identity"
@@ -78,8 +79,10 @@ type Controller struct {
 	// canceled. It is for triggers that Sources cannot express.
 	Start func(ctx context.Context, enqueue Enqueue) error
 	// Lazy, if not nil, makes this a placeholder for controllers that start when they are needed. It
-	// only has a Name, their User and Sources, and any key from these means that they are needed.
-	Lazy *Lazy
+	// only has a Name, their User, and what says that they are needed: any key from its Sources, or an
+	// object of a resource in NeededBy.
+	Lazy     *Lazy
+	NeededBy []schema.GroupResource
 }
 
 // OnSignal returns a Start function that enqueues key for each value from the channel. It returns
@@ -108,6 +111,9 @@ type Config struct {
 	// StartInformers starts the informers in Sources and Reads (SharedInformerFactory.Start). It is
 	// called once, after all handlers were added.
 	StartInformers func(ctx context.Context)
+	// AwaitObject returns nil when a resource has an object, and an error if ctx ends first. If it is nil,
+	// Controller.NeededBy has no effect.
+	AwaitObject func(context.Context, schema.GroupResource) error
 }
 
 // Run runs the controllers until ctx is canceled and returns when all of them have stopped. It
@@ -146,6 +152,13 @@ func Run(ctx context.Context, cfg Config, controllers []Controller) error {
 	for _, c := range controllers {
 		if c.Lazy != nil {
 			lazy = append(lazy, c.Lazy.start(ctx, cfg, c.User, cancel))
+		}
+		for _, resource := range c.NeededBy {
+			wg.Go(func() {
+				if cfg.AwaitObject != nil && cfg.AwaitObject(ctx, resource) == nil {
+					c.Lazy.Need()
+				}
+			})
 		}
 		for _, inf := range c.OwnInformers {
 			wg.Go(func() { inf.RunWithContext(ctx) })

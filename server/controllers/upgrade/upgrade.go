@@ -64,12 +64,9 @@ type Config struct {
 	ReleasesURL string
 }
 
-// Controller starts with the cluster's first Upgrade.
-type Controller struct{ lazy *reconcile.Lazy }
-
-// New returns the controller.
-func New(cfg Config, client dynamic.Interface, definitions informers.Definitions, f informers.Factory, clock clock.PassiveClock) Controller {
-	return Controller{reconcile.NewLazy(func() ([]reconcile.Controller, error) {
+// New returns the controller, which starts with the cluster's first Upgrade.
+func New(cfg Config, client dynamic.Interface, definitions informers.Definitions, f informers.Factory, clock clock.PassiveClock) reconcile.Controller {
+	lazy := reconcile.NewLazy(func() ([]reconcile.Controller, error) {
 		r := &reconciler{Config: cfg, client: NewClient(client), nodes: f.Nodes().Lister(), clock: clock}
 		upgrades := informers.NewCustom[Upgrade](client, definitions, Resource.GroupResource())
 		c := reconcile.Controller{Name: "upgrade", Reconciler: r, Sources: []reconcile.Source{
@@ -77,19 +74,8 @@ func New(cfg Config, client dynamic.Interface, definitions informers.Definitions
 		}}
 		c.OwnInformers = append(c.OwnInformers, upgrades)
 		return []reconcile.Controller{c}, nil
-	})}
-}
-
-// Placeholder returns its entry in the list of controllers.
-func (c Controller) Placeholder() reconcile.Controller {
-	return reconcile.Controller{Name: "upgrade", Lazy: c.lazy}
-}
-
-// Seen starts the controller if it is responsible for the objects of a resource.
-func (c Controller) Seen(r schema.GroupResource) {
-	if r == Resource.GroupResource() {
-		c.lazy.Need()
-	}
+	})
+	return reconcile.Controller{Name: "upgrade", Lazy: lazy, NeededBy: []schema.GroupResource{Resource.GroupResource()}}
 }
 
 type reconciler struct {

@@ -8,6 +8,7 @@ package controllertest
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -306,6 +307,23 @@ func (a *API) notify(e event) {
 	a.history = append(a.history, e)
 	close(a.changed)
 	a.changed = make(chan struct{})
+}
+
+// awaitObject is reconcile.Config.AwaitObject.
+func (a *API) awaitObject(ctx context.Context, r schema.GroupResource) error {
+	for {
+		a.mu.Lock()
+		found, changed := len(a.objects[r.WithVersion("v1")]) > 0, a.changed
+		a.mu.Unlock()
+		if found {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 // Dump returns the objects of a resource, sorted by namespace and name.

@@ -166,7 +166,7 @@ func (s *session) start() {
 	}
 	list = WithUsers(s.t, list...)
 	s.done.Go(func() {
-		err := reconcile.Run(ctx, reconcile.Config{Logger: log, StartInformers: f.Start}, list)
+		err := reconcile.Run(ctx, reconcile.Config{Logger: log, StartInformers: f.Start, AwaitObject: s.api.awaitObject}, list)
 		if err != nil {
 			s.t.Error(err)
 		}

@@ -1,0 +1,41 @@
+package config
+
+import (
+	"net/netip"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"skiff/agent/node"
+	"skiff/internal/protocol/clusterinfo"
+)
+
+// ClusterInfo returns the part of the cluster information for nodes that comes from the
+// configuration.
+func (c *Config) ClusterInfo() clusterinfo.Info {
+	info := clusterinfo.Info{
+		ClusterCIDRs: c.ClusterCIDRs, ServiceCIDRs: c.ServiceCIDRs,
+		PodDNS: c.ClusterDNS, ClusterDomain: c.ClusterDomain,
+		Overlay:                string(c.Overlay),
+		NodeMonitorGracePeriod: c.NodeLoss.MonitorGrace,
+	}
+	if !c.Disabled.DNS {
+		info.ClusterDNS = c.ClusterDNS
+	}
+	return info
+}
+
+// NodeConfig returns the configuration of this server's node.
+func (c *Config) NodeConfig(ips []netip.Addr) node.Config {
+	options := c.Node
+	options.TLS = c.API.TLS
+	cfg := options.ConfigFor(c.DataDir, c.NodeName, ips, c.ClusterInfo())
+	cfg.ReservedPorts, cfg.OnTrial = c.ReservedPorts(), c.Upgrader.OnTrial()
+	cfg.Proxy.DisableServices = c.Disabled.Proxy
+	cfg.DisableProxy = cfg.Proxy.DisableServices && cfg.Proxy.DisableDNS
+	return cfg
+}
+
+// ReservedPorts returns the host ports that pods and services must not use.
+func (c *Config) ReservedPorts() []corev1.ContainerPort {
+	return node.ReservedPorts(string(c.Overlay), uint16(c.HTTPSPort))
+}
