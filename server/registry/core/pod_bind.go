@@ -100,7 +100,13 @@ func assignPod(p *corev1.Pod, b *corev1.Binding, now metav1.Time) error {
 	}
 	p.Spec.NodeName = b.Target.Name
 	p.Status.NominatedNodeName = ""
-	p.Annotations = merged(p.Annotations, b.Annotations)
+	if len(b.Annotations) > 0 { // admission has not seen them on the pod, and some turn AppArmor off
+		old := p.DeepCopy()
+		p.Annotations = merged(p.Annotations, b.Annotations)
+		if errs := podspec.ValidateAnnotationUpdate(p, old, podspec.OptionsForPod(old)); len(errs) > 0 {
+			return apierrors.NewInvalid(schema.GroupKind{Kind: "Binding"}, "", errs)
+		}
+	}
 	p.Labels = merged(p.Labels, b.Labels)
 	podspec.DropDisabledPod(p, p)
 	setPodCondition(&p.Status, corev1.PodCondition{Type: corev1.PodScheduled, Status: corev1.ConditionTrue}, now)

@@ -2,6 +2,7 @@ package core_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -66,6 +67,27 @@ func TestBinding(t *testing.T) {
 	w.mustCreate("pods", gated)
 	_, err = w.post("binding", "g", binding("g", "n1"))
 	wantError(t, err, "pod g has non-empty .spec.schedulingGates")
+}
+
+// TestBindingChangesNoProtection checks that a binding cannot give a pod metadata that an update could not.
+func TestBindingChangesNoProtection(t *testing.T) {
+	w := newWorld(t, "10.96.0.0/12", core.Deps{})
+	w.mustCreate("pods", pod("p", "c"))
+	b := binding("p", "n1")
+	for key, want := range map[string]string{
+		"container.apparmor.security.beta.kubernetes.io/c": "may not add AppArmor annotations",
+		corev1.MirrorPodAnnotationKey:                      "may not add mirror pod annotation",
+		"no key":                                           `metadata.annotations: Invalid value: "no key"`,
+	} {
+		b.Annotations = map[string]string{key: "unconfined"}
+		if _, err := w.post("binding", "p", b); !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), want) {
+			t.Fatalf("%s: %v, want %q", key, err, want)
+		}
+	}
+	b.Annotations = map[string]string{"example.com/note": "a"}
+	if _, err := w.post("binding", "p", b); err != nil || w.pod("p").Annotations["example.com/note"] != "a" {
+		t.Errorf("another annotation: %v", err)
+	}
 }
 
 func eviction(name string) *policyv1.Eviction {
