@@ -154,6 +154,7 @@ func TestConfigErrors(t *testing.T) {
 		{`{securityContext: {runAsNonRoot: true}, containers: [{name: main}]}`, "container has runAsNonRoot and image will run as root", &runtimeapi.Image{Uid: &runtimeapi.Int64Value{Value: root}}},
 		{`{securityContext: {runAsNonRoot: true}, containers: [{name: main}]}`, "container has runAsNonRoot and image will run as root", &runtimeapi.Image{Id: "sha256:names-nobody"}},
 		{`{securityContext: {runAsNonRoot: true}, containers: [{name: main}]}`, "image has non-numeric user (app), cannot verify user is non-root", &runtimeapi.Image{Username: "app"}},
+		{`{containers: [{name: main, securityContext: {seccompProfile: {type: Localhost, localhostProfile: ""}}}]}`, "localhostProfile must be set", nil},
 		{`{containers: [{name: main, volumeMounts: [{name: v, mountPath: /v, subPathExpr: "$(NOPE)"}]}]}`, `missing value for "NOPE"`, nil},
 	} {
 		if _, err := configure(t, n, c.spec, c.image); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -204,6 +205,19 @@ func TestExpand(t *testing.T) {
 		got, err := Expand(text, 100, func(name string) (string, bool) { v, ok := values[name]; return v, ok })
 		if got != want || err != nil {
 			t.Errorf("%q becomes %q, %v, want %q", text, got, err, want)
+		}
+	}
+}
+
+// TestUserOfImage checks that a container without runAsUser does not become root (CVE-2019-11245).
+func TestUserOfImage(t *testing.T) {
+	for _, image := range []*runtimeapi.Image{{Uid: &runtimeapi.Int64Value{Value: 1000}}, {Username: "app"}} {
+		cfg, err := configure(t, testNode(t), `containers: [{name: main}]`, image)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if sc := cfg.Linux.SecurityContext; sc.RunAsUser.GetValue() != image.Uid.GetValue() || sc.RunAsUsername != image.Username {
+			t.Errorf("the image %v runs as %v %q", image, sc.RunAsUser, sc.RunAsUsername)
 		}
 	}
 }

@@ -244,6 +244,11 @@ func TestSetErrors(t *testing.T) {
 		{`persistentVolumeClaim: {claimName: lost}`, `error processing PVC ns/lost: PVC is not bound`},
 		{`persistentVolumeClaim: {claimName: none}`, `failed to fetch PVC from API server: persistentvolumeclaims "none" not found`},
 		{`nfs: {server: s, path: /p}`, `no volume plugin matched`},
+		// Upstream's plugins for these have had vulnerabilities; see docs/reference/advisories.md.
+		{`gitRepo: {repository: /etc}`, `no volume plugin matched`},
+		{`glusterfs: {endpoints: e, path: p}`, `no volume plugin matched`},
+		{`rbd: {monitors: [m], image: i}`, `no volume plugin matched`},
+		{`portworxVolume: {volumeID: v}`, `no volume plugin matched`},
 	} {
 		_, err := m.SetUp(t.Context(), podOf(t, `{containers: [{name: main}], volumes: [{name: v, `+c.volume+`}]}`), nil)
 		if err == nil || !strings.Contains(err.Error(), c.want) {

@@ -218,6 +218,7 @@ func TestAdmit(t *testing.T) {
 		"mirror pod with secret":     {create, "pods", mirror(volume(corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "x"}})), nil, `reference secrets`},
 		"mirror pod with config map": {create, "pods", mirror(volume(corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: "x"}}})), nil, `reference configmaps`},
 		"mirror pod with claim":      {create, "pods", mirror(volume(corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "x"}})), nil, `reference persistentvolumeclaims`},
+		"mirror pod with devices":    {create, "pods", mirror(func(p *corev1.Pod) { p.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "x"}} }), nil, `reference resourceclaims`},
 		"mirror pod with token":      {create, "pods", mirror(volume(corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{}}}}})), nil, `reference serviceaccounts (via projected volumes)`},
 		"mirror pod, unknown volume": {create, "pods", mirror(volume(corev1.VolumeSource{})), nil, `error checking mirror pod for API references: unknown volume type for volume  "v"`},
 		"mirror pod with host path":  {create, "pods", mirror(volume(corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{}})), nil, ""},

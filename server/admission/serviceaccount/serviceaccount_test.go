@@ -172,3 +172,20 @@ func TestWaitsForDefaultAccount(t *testing.T) {
 		at.Check(t, "never", create(t, p, newPod()), `serviceaccount "default" not found`)
 	})
 }
+
+// TestEveryContainerIsLimited checks envFrom (CVE-2024-3177), also of ephemeral containers (CVE-2023-2728).
+func TestEveryContainerIsLimited(t *testing.T) {
+	p := newPlugin(t, account("default", func(sa *corev1.ServiceAccount) {
+		sa.Annotations = map[string]string{enforceAnnotation: "true"}
+		sa.Secrets = []corev1.ObjectReference{{Name: "listed"}}
+	}))
+	for secret, want := range map[string]string{"listed": "", "other": `with envFrom referencing secret.secretName="other" is not allowed because service account default does not reference that secret`} {
+		from := []corev1.EnvFromSource{{SecretRef: &corev1.SecretEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: secret}}}}
+		at.Check(t, "container", create(t, p, newPod(func(p *corev1.Pod) { p.Spec.Containers[0].EnvFrom = from })), want)
+		at.Check(t, "init container", create(t, p, newPod(func(p *corev1.Pod) { p.Spec.InitContainers[0].EnvFrom = from })), want)
+		old := newPod(func(p *corev1.Pod) { p.Spec.ServiceAccountName = DefaultName })
+		debugged := old.DeepCopy()
+		debugged.Spec.EphemeralContainers = []corev1.EphemeralContainer{{EphemeralContainerCommon: corev1.EphemeralContainerCommon{Name: "d", EnvFrom: from}}}
+		at.Check(t, "ephemeral container", p.Validate(t.Context(), at.Write(admission.Update, "pods/ephemeralcontainers", debugged, old, at.Bob())), want)
+	}
+}
