@@ -186,6 +186,16 @@ conformance-accept: ## write the results of the last conformance run to docs/ref
 lint: ## formatting, workflows, vet and staticcheck
 	@scripts/lint
 
+.PHONY: licenses
+licenses: ## regenerate the licenses of all that is linked or embedded, after a change of dependencies
+	@scripts/dashboard --libraries
+	go build -C scripts/tools -o $(CURDIR)/bin/licenses ./licenses
+	bin/licenses
+
+.PHONY: vulncheck
+vulncheck: build ## look up skiff and its embedded programs in Go's vulnerability database, or in a copy at GOVULNDB=URL
+	@scripts/vulncheck
+
 .PHONY: fleet
 fleet: build ## measure what up to 1,000 idle agents cost a server, for docs/reference/scale.md; needs root, takes 4 minutes
 	go test -run XXX -bench Fleet -benchtime 1x -timeout 20m ./test/bench

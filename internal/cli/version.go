@@ -12,6 +12,7 @@ import (
 	apimachineryversion "k8s.io/apimachinery/pkg/version"
 	"sigs.k8s.io/yaml"
 
+	"skiff/internal/licenses"
 	"skiff/internal/programs"
 	"skiff/internal/version"
 )
@@ -20,9 +21,10 @@ func versionCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "version",
 		Usage:     "print the versions of skiff and its embedded components",
-		UsageText: "skiff version [--output json|yaml]",
+		UsageText: "skiff version [--output json|yaml | --licenses]",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output format: json or yaml (default: text)"},
+			&cli.BoolFlag{Name: "licenses", Usage: "print the licenses and notices of everything that skiff contains", DisableDefaultText: true},
 		},
 		Action: printVersion,
 	}
@@ -72,6 +74,13 @@ func semantic(version string) string { return "v" + strings.TrimPrefix(version, 
 
 func printVersion(c *cli.Context) error {
 	if err := noArguments(c); err != nil {
+		return err
+	}
+	if c.Bool("licenses") {
+		if c.IsSet("output") {
+			return usagef("output: the licenses are only available as text")
+		}
+		_, err := fmt.Fprint(c.App.Writer, licenses.Text, programs.CLibraries())
 		return err
 	}
 	v, err := readVersions()

@@ -102,3 +102,9 @@ func Entries() ([]Entry, error) {
 
 // idSize is the length of the ID of a build, in bytes.
 const idSize = 6
+
+// CLibraries returns a line for each C library that is linked into the executables, as scripts/c-libraries prints them.
+func CLibraries() string {
+	text, _ := fs.ReadFile(builtin.files, "c-libraries.txt") // a build without executables has none
+	return string(text)
+}

@@ -67,10 +67,15 @@ func (r *release) archiveFiles(arch string) ([]file, error) {
 	if err != nil {
 		return nil, err
 	}
+	licenses, err := r.licensesFile(arch, licensesName)
+	if err != nil {
+		return nil, err
+	}
 	files := []file{
 		{name: "install.sh", mode: 0o755, data: install},
 		skiff,
 		{name: "LICENSE", mode: 0o644, path: "LICENSE"},
+		licenses,
 		{name: "example/", mode: 0o755},
 		{name: "example/images.tar.gz", mode: 0o644, path: filepath.Join(r.example, arch, "images.tar.gz")},
 	}

@@ -78,15 +78,22 @@ func platform(arch string) *v1.Platform {
 	return p
 }
 
-// archImage returns the image for one architecture: skiff, and the certificates with which it verifies
+// archImage returns the image for one architecture: skiff, its licenses, and the certificates with which it verifies
 // registries.
 func (r *release) archImage(arch string) (v1.Image, error) {
+	licenses, err := r.licensesFile(arch, "usr/share/licenses/skiff/"+licensesName)
+	if err != nil {
+		return nil, err
+	}
 	files := []file{
 		{name: "etc/", mode: 0o755}, {name: "etc/ssl/", mode: 0o755}, {name: "etc/ssl/certs/", mode: 0o755},
 		{name: "etc/ssl/certs/ca-certificates.crt", mode: 0o644, data: certificates()},
 		{name: "tmp/", mode: 0o1777},
 		{name: "usr/", mode: 0o755}, {name: "usr/bin/", mode: 0o755},
 		{name: "usr/bin/skiff", mode: 0o755, path: filepath.Join(r.dist, executable(arch))},
+		{name: "usr/share/", mode: 0o755}, {name: "usr/share/licenses/", mode: 0o755}, {name: "usr/share/licenses/skiff/", mode: 0o755},
+		{name: "usr/share/licenses/skiff/LICENSE", mode: 0o644, path: "LICENSE"},
+		licenses,
 	}
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
 		reader, writer := io.Pipe()

@@ -32,6 +32,8 @@ type release struct {
 	// url has the published releases: URL/download/v0.3.0/install.sh.
 	url string
 	key minisign.PrivateKey
+	// trial means that the key is a throw-away one, so that the release is not published.
+	trial bool
 
 	// scripts has install.sh and the definitions of services.
 	scripts string
@@ -43,8 +45,10 @@ type release struct {
 	dashboard string
 	// example has a directory for each architecture with the images of the example application.
 	example string
-	// installed knows the packages with the C libraries that were linked.
-	installed installedFunc
+	// licenses is the file with the licenses of all components.
+	licenses string
+	// cSources is the directory with the source packages of the C libraries.
+	cSources string
 }
 
 // published matches the versions of releases and pre-releases, but not those of other commits:
@@ -52,7 +56,10 @@ type release struct {
 var published = regexp.MustCompile(`^v\d+\.\d+\.\d+(-(alpha|beta|rc)\.\d+)?$`)
 
 func main() {
-	r := release{scripts: "scripts", dist: "dist", payload: "internal/programs/files", dashboard: "server/dashboard/files", example: "bin/example", installed: dpkgInstalled}
+	r := release{
+		scripts: "scripts", dist: "dist", payload: "internal/programs/files", dashboard: "server/dashboard/files", example: "bin/example",
+		licenses: "internal/licenses/licenses.txt", cSources: "bin/c-sources",
+	}
 	date := flag.String("date", "", "time of the commit, RFC 3339")
 	archs := flag.String("archs", runtime.GOARCH, "architectures, separated by spaces")
 	key := flag.String("key", "", "minisign's private key; without one, a throw-away key is made")
@@ -83,6 +90,7 @@ func (r *release) parse(date, key string) (err error) {
 	if key != "" && r.url == "" {
 		return errors.New("install.sh has to know where releases are published; set RELEASES_URL=https://github.com/OWNER/REPOSITORY/releases")
 	}
+	r.trial = key == ""
 	r.key, err = loadKey(key)
 	return err
 }
@@ -99,6 +107,11 @@ func (r *release) make(build []string) error {
 		return err
 	}
 	if err := r.run(append([]string{"scripts/example"}, r.archs...)); err != nil {
+		return err
+	}
+	if err := r.downloadCSources(); err != nil && r.trial {
+		fmt.Fprintf(os.Stderr, "release: warning: %s is incomplete, which stops a release with a real key: %v\n", cSourcesName, err)
+	} else if err != nil {
 		return err
 	}
 	return r.pack()
@@ -125,6 +138,7 @@ func (r *release) pack() error {
 		{"packages", r.eachArch(r.writePackages)},
 		{"container image", r.writeImage},
 		{"list of components", r.writeSBOM},
+		{"sources of the C libraries", r.writeCSources},
 		{"install.sh", r.writeInstaller},
 		{"checksums and signatures", r.writeSums},
 	} {

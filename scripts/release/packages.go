@@ -111,10 +111,15 @@ func (r *release) alpineVersion() string {
 
 // packageFiles returns the files of a package, with their absolute names.
 func (r *release) packageFiles(arch string, f format) ([]file, error) {
+	licenses, err := r.licensesFile(arch, filepath.Join(filepath.Dir(f.license), licensesName))
+	if err != nil {
+		return nil, err
+	}
 	all := []file{
 		{name: "/usr/bin/skiff", mode: 0o755, path: filepath.Join(r.dist, executable(arch))},
 		{name: "/usr/share/skiff/package", mode: 0o644, data: []byte(f.remove + "\n")},
 		{name: f.license, mode: 0o644, path: "LICENSE"},
+		licenses,
 		{name: "/usr/share/bash-completion/completions/skiff", mode: 0o644, path: "internal/cli/completion/bash"},
 		{name: "/usr/share/zsh/site-functions/_skiff", mode: 0o644, path: "internal/cli/completion/zsh"},
 		{name: "/usr/share/fish/vendor_completions.d/skiff.fish", mode: 0o644, path: "internal/cli/completion/fish"},

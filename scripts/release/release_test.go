@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,6 +21,7 @@ import (
 
 	"aead.dev/minisign"
 	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/klauspost/compress/zstd"
 )
@@ -32,6 +34,18 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// listOfLicenses has what the test's program and dashboard contain.
+const listOfLicenses = `* @xterm/xterm 6.0.0 MIT (dashboard)
+* glibc - LGPL-2.1-or-later (container-monitor, runc)
+* golang.org/x/sys - BSD-3-Clause (skiff)
+* golang.org/x/term - BSD-3-Clause,MIT (skiff)
+* skiff/scripts/release - Apache-2.0 (skiff)
+* std - BSD-3-Clause (skiff)
+`
+
+// licensesForArm is the text that each form of the release for arm must have.
+const licensesForArm = listOfLicenses + "glibc 2.36-9+arm debian\n"
+
 // newRelease returns a release for two architectures whose executables are all the same small
 // program, as if they had just been built.
 func newRelease(t *testing.T, key minisign.PrivateKey) *release {
@@ -42,11 +56,10 @@ func newRelease(t *testing.T, key minisign.PrivateKey) *release {
 		url: "https://skiff.example/releases", key: key,
 		scripts: filepath.Join(dir, "scripts"), dist: filepath.Join(dir, "dist"), payload: filepath.Join(dir, "payload"), example: filepath.Join(dir, "example"),
 		dashboard: filepath.Join(dir, "dashboard"),
-		// Only a machine that makes releases has the C libraries of other architectures.
-		installed: func(...string) (map[string]string, error) {
-			return map[string]string{"libc6-dev": "2.36-9+deb12u1"}, nil
-		},
+		licenses:  filepath.Join(dir, "licenses.txt"), cSources: filepath.Join(dir, "c-sources"),
 	}
+	write(t, r.licenses, []byte(listOfLicenses))
+	write(t, filepath.Join(r.cSources, "glibc_2.36.orig.tar.xz"), []byte("source"))
 	write(t, filepath.Join(r.dashboard, "libraries.json"), []byte(`[{"name":"@xterm/xterm","version":"6.0.0"}]`))
 	for name, text := range map[string]string{
 		"install.sh":                  "#!/bin/sh\nVERSION='@VERSION@'\nKEY='@KEY@'\nSUMS='@SUMS@'\nRELEASES='@RELEASES@'\n",
@@ -62,6 +75,7 @@ func newRelease(t *testing.T, key minisign.PrivateKey) *release {
 		write(t, filepath.Join(r.dist, executable(arch)), program)
 		write(t, filepath.Join(r.example, arch, "images.tar.gz"), []byte("images"))
 		write(t, filepath.Join(r.payload, arch, "manifest.json"), []byte(`{"entries":[{"name":"runc","version":"1.5.2","stored":"runc.zst"},{"name":"container-monitor","stored":"c.zst"},{"name":"pause","stored":"c.zst"}]}`))
+		write(t, filepath.Join(r.payload, arch, cLibrariesName), []byte("glibc 2.36-9+"+arch+" debian\n"))
 		write(t, filepath.Join(r.payload, arch, "c.zst"), compress(t, []byte("not written in Go")))
 		write(t, filepath.Join(r.payload, arch, "runc.zst"), compress(t, program))
 	}
@@ -184,7 +198,7 @@ func TestFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	dist := content(t, r.dist)
-	want := []string{"SHA256SUMS", "SHA256SUMS.minisig", "install.sh", "skiff-image.tar", "skiff.cdx.json"}
+	want := []string{"SHA256SUMS", "SHA256SUMS.minisig", "install.sh", "skiff-c-sources.tar", "skiff-image.tar", "skiff.cdx.json"}
 	for _, arch := range r.archs {
 		for _, suffix := range []string{"", ".apk", ".deb", ".rpm", ".tar.gz", ".tar.gz.minisig"} {
 			want = append(want, "skiff-"+arch+suffix)
@@ -197,6 +211,9 @@ func TestFiles(t *testing.T) {
 	checkSums(t, dist, "SHA256SUMS", "skiff-amd64.tar.gz", "skiff-arm.tar.gz")
 	checkSigned(t, r, dist["SHA256SUMS"], dist["SHA256SUMS.minisig"])
 	checkArchive(t, r, dist, "arm")
+	if sources := untar(t, r, bytes.NewReader(dist[cSourcesName])); string(sources["glibc_2.36.orig.tar.xz"]) != "source" {
+		t.Errorf("the sources of the C libraries are %q", sources)
+	}
 	// The published install.sh knows the archives.
 	sum := sha256sum(t, "skiff-arm.tar.gz", dist["skiff-arm.tar.gz"])
 	for _, want := range []string{"\nVERSION='v0.3.0-rc.1'\n", "\nRELEASES='https://skiff.example/releases'\n", "\nKEY='" + publicKey(r.key) + "'\n", sum} {
@@ -270,6 +287,9 @@ func checkArchive(t *testing.T, r *release, dist map[string][]byte, arch string)
 			t.Errorf("the archive has no %s", name)
 		}
 	}
+	if got := string(files[licensesName]); got != licensesForArm {
+		t.Errorf("the licenses in the archive are %q", got)
+	}
 	if sum := sha256sum(t, executable(arch), files[executable(arch)]); !bytes.Contains(files["install.sh"], []byte(sum)) {
 		t.Error("install.sh in the archive does not know the executable")
 	}
@@ -313,6 +333,7 @@ func TestDebianPackage(t *testing.T) {
 		"usr/lib/systemd/system/skiff-agent.service": "ExecStart=/usr/bin/skiff agent\n",
 		"usr/share/skiff/package":                    "apt-get remove skiff\n",
 		"usr/share/doc/skiff/copyright":              "Apache License",
+		"usr/share/doc/skiff/THIRD-PARTY-LICENSES":   licensesForArm,
 		"DEBIAN/postinst":                            "skiff install",
 		"DEBIAN/prerm":                               "disable --now",
 		"DEBIAN/postrm":                              "skiff uninstall",
@@ -347,6 +368,11 @@ func TestImage(t *testing.T) {
 	}
 	if config.Architecture != "arm" || config.Variant != "v7" || !slices.Equal(config.Config.Entrypoint, []string{"/usr/bin/skiff"}) {
 		t.Errorf("configuration %+v", config)
+	}
+	layers := mutate.Extract(img)
+	defer layers.Close()
+	if got := string(untar(t, r, layers)["usr/share/licenses/skiff/"+licensesName]); got != licensesForArm {
+		t.Errorf("the licenses in the image are %q", got)
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -413,6 +439,9 @@ func TestSBOM(t *testing.T) {
 	if !strings.Contains(string(text), `"pkg:npm/%40xterm/xterm@6.0.0"`) {
 		t.Error("the libraries of the dashboard are missing")
 	}
+	if !strings.Contains(string(text), `"expression": "BSD-3-Clause AND MIT"`) {
+		t.Error("the licenses are missing")
+	}
 	var bom struct {
 		Components []struct {
 			Name, Version, PURL string
@@ -441,18 +470,35 @@ func TestSBOM(t *testing.T) {
 				t.Errorf("skiff depends on %s", linked)
 			}
 		case "skiff-amd64/runc", "skiff-amd64/container-monitor":
-			if !strings.Contains(linked, "pkg:deb/debian/libc6@") {
+			if !strings.Contains(linked, "pkg:deb/debian/glibc@2.36-9%2Bamd64") {
 				t.Errorf("runc depends on %s", linked)
 			}
 		}
 	}
 }
 
-func TestDpkgInstalled(t *testing.T) {
-	if versions, err := dpkgInstalled("dpkg", "no-such-package"); err != nil || len(versions) != 1 || versions["dpkg"] == "" {
-		t.Errorf("one of two packages: %v, %v", versions, err)
+// TestUnlicensed checks that nothing is released whose license or source is unknown.
+func TestUnlicensed(t *testing.T) {
+	r := newRelease(t, newKey(t))
+	write(t, r.licenses, []byte(strings.Replace(listOfLicenses, "xterm 6.0.0", "xterm 5.0.0", 1)))
+	if err := r.writeSBOM(); err == nil || !strings.Contains(err.Error(), "@xterm/xterm 6.0.0 is linked, but") {
+		t.Errorf("another version than in the list: %v", err)
 	}
-	if versions, err := dpkgInstalled("no-such-package"); err == nil {
-		t.Errorf("no package: %v, want an error", versions)
+	write(t, filepath.Join(r.payload, "arm", cLibrariesName), []byte("glibc 2.36 upstream\n"))
+	if err := r.downloadCSources(); err == nil || !strings.Contains(err.Error(), "its source is unknown") {
+		t.Errorf("a C library without a package: %v", err)
+	}
+}
+
+// TestCLibraries runs scripts/c-libraries as on Debian, and as where dpkg does not know the libraries.
+func TestCLibraries(t *testing.T) {
+	failing := t.TempDir()
+	write(t, filepath.Join(failing, "dpkg-query"), []byte("#!/bin/sh\nexit 127\n"))
+	for prefix, want := range map[string]string{"": `^glibc 2\.\d+-\S+ (debian|ubuntu)\n`, failing + ":": `^glibc 2\.\d+ upstream\n`} {
+		cmd := exec.Command("scripts/c-libraries")
+		cmd.Env = append(os.Environ(), "PATH="+prefix+os.Getenv("PATH"))
+		if out, err := cmd.CombinedOutput(); err != nil || !regexp.MustCompile(want).Match(out) {
+			t.Errorf("%v, got %q, want %s", err, out, want)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"debug/buildinfo"
 	"encoding/json"
@@ -9,7 +10,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -24,7 +24,9 @@ const sbomName = "skiff.cdx.json"
 
 // sbom collects components and what they depend on.
 type sbom struct {
-	installed installedFunc
+	// licenses has SPDX expressions by name and version, and cLibraries those of the current architecture.
+	licenses   map[string]string
+	cLibraries []cLibrary
 	// libraries has each library once, by its package URL.
 	libraries map[string]cdx.Component
 	programs  []cdx.Component
@@ -32,9 +34,13 @@ type sbom struct {
 }
 
 // writeSBOM lists the modules that are linked into skiff and the executables inside of it, as the Go
-// toolchain has recorded them in these files.
+// toolchain has recorded them in these files. It fails if the list of licenses lacks one of them.
 func (r *release) writeSBOM() error {
-	b := sbom{installed: r.installed, libraries: map[string]cdx.Component{}}
+	licenses, err := r.listedLicenses()
+	if err != nil {
+		return err
+	}
+	b := sbom{licenses: licenses, libraries: map[string]cdx.Component{}}
 	var skiffs []string
 	for _, arch := range r.archs {
 		if err := b.addSkiff(r, arch); err != nil {
@@ -43,6 +49,11 @@ func (r *release) writeSBOM() error {
 		skiffs = append(skiffs, executable(arch))
 	}
 	libraries := slices.SortedFunc(maps.Values(b.libraries), func(x, y cdx.Component) int { return strings.Compare(x.BOMRef, y.BOMRef) })
+	for _, l := range libraries {
+		if l.Licenses == nil {
+			return fmt.Errorf("%s %s is linked, but %s does not have its license; run make licenses", l.Name, l.Version, r.licenses)
+		}
+	}
 	components := append(b.programs, libraries...)
 	depends := append([]cdx.Dependency{{Ref: "skiff", Dependencies: &skiffs}}, b.depends...)
 	bom := cdx.NewBOM()
@@ -65,7 +76,10 @@ func (b *sbom) addSkiff(r *release, arch string) error {
 	if err != nil {
 		return err
 	}
-	skiff, depends, err := b.program(arch, executable(arch), "skiff", r.version, data)
+	if b.cLibraries, err = r.cLibraries(arch); err != nil {
+		return err
+	}
+	skiff, depends, err := b.program(executable(arch), "skiff", r.version, data)
 	if err != nil {
 		return err
 	}
@@ -86,7 +100,7 @@ func (b *sbom) addSkiff(r *release, arch string) error {
 			return err
 		}
 		ref := executable(arch) + "/" + entry.Name
-		component, linked, err := b.program(arch, ref, entry.Name, entry.Version, data)
+		component, linked, err := b.program(ref, entry.Name, entry.Version, data)
 		if err != nil {
 			return err
 		}
@@ -100,7 +114,7 @@ func (b *sbom) addSkiff(r *release, arch string) error {
 }
 
 // program describes an executable, and adds the libraries that are linked into it.
-func (b *sbom) program(arch, ref, name, version string, data []byte) (cdx.Component, []string, error) {
+func (b *sbom) program(ref, name, version string, data []byte) (cdx.Component, []string, error) {
 	c := cdx.Component{
 		BOMRef: ref, Type: cdx.ComponentTypeApplication, Name: name, Version: version,
 		Hashes: &[]cdx.Hash{{Algorithm: cdx.HashAlgoSHA256, Value: fmt.Sprintf("%x", sha256.Sum256(data))}},
@@ -109,8 +123,7 @@ func (b *sbom) program(arch, ref, name, version string, data []byte) (cdx.Compon
 		return c, nil, nil
 	}
 	if name == "container-monitor" { // written in C
-		libraries, err := b.cLibraries(arch, false)
-		return c, libraries, err
+		return c, b.static("glibc"), nil
 	}
 	info, err := buildinfo.Read(bytes.NewReader(data))
 	if err != nil {
@@ -126,11 +139,7 @@ func (b *sbom) program(arch, ref, name, version string, data []byte) (cdx.Compon
 		}
 	}
 	if slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) { // runc
-		libraries, err := b.cLibraries(arch, true)
-		if err != nil {
-			return c, nil, fmt.Errorf("%s: %w", ref, err)
-		}
-		linked = append(linked, libraries...)
+		linked = append(linked, b.static("glibc", "libseccomp")...)
 	}
 	slices.Sort(linked)
 	return c, linked, nil
@@ -160,53 +169,21 @@ func (b *sbom) module(path, version string) string {
 }
 
 func (b *sbom) library(name, version, url string) string {
-	b.libraries[url] = cdx.Component{BOMRef: url, Type: cdx.ComponentTypeLibrary, Name: name, Version: version, PackageURL: url}
+	c := cdx.Component{BOMRef: url, Type: cdx.ComponentTypeLibrary, Name: name, Version: version, PackageURL: url}
+	if license := cmp.Or(b.licenses[name+" "+version], b.licenses[name+" -"]); license != "" {
+		c.Licenses = &cdx.Licenses{{Expression: license}}
+	}
+	b.libraries[url] = c
 	return url
 }
 
-// cLibraries adds the C libraries that scripts/payload links statically, which are in the Debian
-// packages that scripts/deps installs for an architecture.
-func (b *sbom) cLibraries(arch string, seccomp bool) ([]string, error) {
-	debian := arch
-	if arch == "arm" {
-		debian = "armhf"
-	}
-	names := []string{"libc6-dev:" + debian, "libc6-dev-" + debian + "-cross"}
-	if seccomp {
-		names = append(names, "libseccomp-dev:"+debian)
-	}
-	versions, err := b.installed(names...)
-	if err != nil {
-		return nil, fmt.Errorf("the versions of the C libraries for %s (scripts/deps %s installs them): %w", arch, arch, err)
-	}
-	var libraries []string
-	for _, pkg := range slices.Sorted(maps.Keys(versions)) {
-		name, _, _ := strings.Cut(pkg, "-dev")
-		url := fmt.Sprintf("pkg:deb/debian/%s@%s?arch=%s", name, strings.ReplaceAll(versions[pkg], "+", "%2B"), debian)
-		libraries = append(libraries, b.library(name, versions[pkg], url))
-	}
-	return libraries, nil
-}
-
-// installedFunc returns the versions of those Debian packages that are installed, by name without
-// the architecture. It fails if there is none.
-type installedFunc func(names ...string) (map[string]string, error)
-
-// dpkgInstalled is the installedFunc of this machine.
-func dpkgInstalled(names ...string) (map[string]string, error) {
-	// dpkg-query also fails if only some of the names are unknown.
-	out, err := exec.Command("dpkg-query", append([]string{"-W", "-f", "${db:Status-Status} ${Package} ${Version}\n"}, names...)...).Output()
-	if len(out) == 0 {
-		return nil, fmt.Errorf("dpkg-query: %w", err)
-	}
-	versions := map[string]string{}
-	for line := range strings.Lines(string(out)) {
-		if words := strings.Fields(line); len(words) == 3 && words[0] == "installed" {
-			versions[words[1]] = words[2]
+// static adds those of the named C libraries that scripts/payload has linked, and returns their references.
+func (b *sbom) static(names ...string) (refs []string) {
+	for _, l := range b.cLibraries {
+		if slices.Contains(names, l.name) {
+			url := fmt.Sprintf("pkg:deb/%s/%s@%s?arch=source", l.distribution, l.name, strings.ReplaceAll(l.version, "+", "%2B"))
+			refs = append(refs, b.library(l.name, l.version, url))
 		}
 	}
-	if len(versions) == 0 {
-		return nil, fmt.Errorf("none of %s is installed", strings.Join(names, ", "))
-	}
-	return versions, nil
+	return refs
 }
