@@ -119,8 +119,9 @@ func TestNodeTellsWhatTheRuntimeCan(t *testing.T) {
 		if f := k.a.runtime.features("runc"); !f.RecursiveReadOnly || f.UserNamespaces {
 			t.Errorf("features of runc: %+v", f)
 		}
-		if !slices.Contains(s.DeclaredFeatures, "RestartAllContainersOnContainerExits") {
-			t.Errorf("declared features %q", s.DeclaredFeatures)
+		declared := []string{"ExtendWebSocketsToKubelet", "InPlacePodLevelResourcesVerticalScaling", "InPlacePodVerticalScalingInitContainers", "RestartAllContainersOnContainerExits"}
+		if !slices.Equal(s.DeclaredFeatures, declared) {
+			t.Errorf("declared features %q, want %q", s.DeclaredFeatures, declared)
 		}
 	})
 }

@@ -17,6 +17,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/kube/featuregate"
 	"skiff/runtime/cri"
 )
 
@@ -145,20 +146,7 @@ func (r *runtimeMonitor) features(handler string) container.Features {
 	return container.Features{}
 }
 
-// featureGates are the upstream feature gates that nodes declare (KEP-5328). It contains those
-// whose behavior this kubelet implements.
-type featureGates map[string]bool
-
-// Enabled implements types.FeatureGate.
-func (f featureGates) Enabled(key string) bool { return f[key] }
-
-// declaredFeatures returns the node features that pods may require.
+// declaredFeatures returns the node features that pods may require (KEP-5328).
 func declaredFeatures() []string {
-	return nodedeclaredfeatures.DefaultFramework.DiscoverNodeFeatures(&types.NodeConfiguration{FeatureGates: featureGates{
-		"RestartAllContainersOnContainerExits": true,
-		"ExtendWebSocketsToKubelet":            true,
-
-		"InPlacePodLevelResourcesVerticalScaling": true,
-		"InPlacePodVerticalScalingInitContainers": true,
-	}})
+	return nodedeclaredfeatures.DefaultFramework.DiscoverNodeFeatures(&types.NodeConfiguration{FeatureGates: featuregate.Gates{}})
 }

@@ -17,15 +17,20 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured"
 
 	"skiff/internal/kube/devicetaint"
+	"skiff/internal/kube/featuregate"
 	"skiff/internal/kube/informers"
 	"skiff/scheduler/framework"
 )
 
-// features are those that upstream has on by default.
-var features = structured.Features{
-	AdminAccess: true, ConsumableCapacity: true, DeviceBindingAndStatus: true, DeviceTaints: true,
-	FractionalCapacityRange: true, PartitionableDevices: true, PrioritizedList: true,
-}
+// features are the allocator's feature gates.
+var features = func() structured.Features {
+	on := featuregate.Gates{}.Enabled
+	return structured.Features{
+		AdminAccess: on("DRAAdminAccess"), ConsumableCapacity: on("DRAConsumableCapacity"), DeviceTaints: on("DRADeviceTaints"),
+		DeviceBindingAndStatus: on("DRADeviceBindingConditions"), FractionalCapacityRange: on("DRAFractionalCapacityRange"),
+		PartitionableDevices: on("DRAPartitionableDevices"), PrioritizedList: on("DRAPrioritizedList"),
+	}
+}()
 
 // maxExpressions is the number of compiled selectors that are kept: as many as a request and its class can
 // have, because the allocator asks for each of them again for every device.
@@ -94,7 +99,7 @@ func (c *cluster) watchDevices(ctx context.Context, client kubernetes.Interface)
 	); err != nil {
 		return fmt.Errorf("watch devices: %w", err)
 	}
-	c.claims, c.expressions = claims, cel.NewCache(maxExpressions, cel.Features{EnableConsumableCapacity: true})
+	c.claims, c.expressions = claims, cel.NewCache(maxExpressions, cel.Features{EnableConsumableCapacity: features.ConsumableCapacity})
 	return nil
 }
 

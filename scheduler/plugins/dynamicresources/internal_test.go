@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
+	"k8s.io/dynamic-resource-allocation/structured"
 
 	"skiff/scheduler/framework"
 )
@@ -107,5 +108,16 @@ func TestClaimCache(t *testing.T) {
 				t.Errorf("%s: %d devices are in use, want %d", name, got, test.inUse)
 			}
 		})
+	}
+}
+
+// TestFeatures fails if a gate is renamed, or leaves the list while the allocator still asks for it.
+func TestFeatures(t *testing.T) {
+	want := structured.Features{
+		AdminAccess: true, ConsumableCapacity: true, DeviceBindingAndStatus: true, DeviceTaints: true,
+		FractionalCapacityRange: true, PartitionableDevices: true, PrioritizedList: true,
+	}
+	if features != want {
+		t.Errorf("features are %+v, want %+v", features, want)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	apiservercel "k8s.io/apiserver/pkg/cel"
 	"k8s.io/apiserver/pkg/cel/environment"
 	dracel "k8s.io/dynamic-resource-allocation/cel"
+
+	"skiff/internal/kube/featuregate"
 )
 
 // validateClassName accepts any prefix, as upstream does. The name that is made of it is checked.
@@ -59,7 +61,8 @@ func (v *validator) expression(text string, fld *field.Path) {
 		v.add(field.Forbidden(fld, err.Error()))
 		return
 	}
-	result := dracel.GetCompiler(dracel.Features{EnableConsumableCapacity: true}).CompileCELExpression(text, dracel.Options{EnvType: new(environment.NewExpressions)})
+	features := dracel.Features{EnableConsumableCapacity: featuregate.Gates{}.Enabled("DRAConsumableCapacity")}
+	result := dracel.GetCompiler(features).CompileCELExpression(text, dracel.Options{EnvType: new(environment.NewExpressions)})
 	switch err := result.Error; {
 	case err == nil && result.MaxCost > resourcev1.CELSelectorExpressionMaxCost:
 		v.add(field.Forbidden(fld, "too complex, exceeds cost limit"))
