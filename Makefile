@@ -1,9 +1,12 @@
 # `make help` lists the targets.
 
+# A source archive has no git history; `make source` writes its version into this file.
+-include source.mk
+
 # Releases are named by their tag, other builds by their commit.
 VERSION    ?= $(or $(shell git describe --tags --match 'v*' --dirty 2>/dev/null),v0.1.0-dev$(addprefix +g,$(shell git describe --always --dirty 2>/dev/null)))
-COMMIT     := $(shell git rev-parse HEAD 2>/dev/null)
-DATE       := $(shell TZ=UTC0 git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd 2>/dev/null)
+COMMIT     ?= $(shell git rev-parse HEAD 2>/dev/null)
+DATE       ?= $(shell TZ=UTC0 git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd 2>/dev/null)
 
 # The address of the code in memory: one page after a multiple of 64 KiB that is not a
 # multiple of 2 MiB. docs/internals/adr/0009-memory-of-the-start.md says why.
@@ -29,16 +32,17 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: env
-env: ## print the flags of go for your own commands: eval "$(make env)"
+env: ## print the flags with which your own go commands share the build's cache: eval "$(make env)"
 	@echo "export GOFLAGS=\"$$GOFLAGS\" CGO_ENABLED=$(CGO_ENABLED)"
 
 .PHONY: root
 root:
 	@[ "$$(id -u)" = 0 ] || { echo "this needs root for network namespaces, mounts and cgroups; docs/internals/development.md says how to use sudo" >&2; exit 1; }
 
+# Only tests and benchmarks wait for the packages that they need.
 .PHONY: deps
 deps:
-	@scripts/deps
+	@scripts/deps $(if $(filter-out build quickstart source,$(MAKECMDGOALS)),,--build)
 
 .PHONY: payload
 payload: deps
@@ -49,10 +53,13 @@ dashboard: deps
 	@scripts/dashboard
 
 .PHONY: build
-build: payload dashboard ## build bin/skiff, one executable without dynamic libraries
+build: deps ## build bin/skiff, one executable without dynamic libraries; with RUNC=/usr/sbin/runc, it uses the system's runc
+	@$(MAKE) --no-print-directory -j 2 -o deps payload dashboard
 	$(GOBUILD) -o bin/skiff .
 
+# The best compression takes a minute; the next `make build` catches up on it.
 .PHONY: quickstart
+quickstart: export COMPRESSION := 3
 quickstart: build ## start a cluster with NODES=1 nodes on this machine, and run an example application
 	@QUICKSTART_NODES=$(NODES) scripts/quickstart
 
@@ -137,7 +144,7 @@ bench-upgrade: build ## measure `skiff upgrade` of three servers and two agents 
 .PHONY: test-install
 test-install: build ## install, reboot, upgrade from an earlier commit, FROM=HEAD~1, and uninstall on several distributions; needs root
 	scripts/build-commit $(or $(FROM),HEAD~1) bin/skiff-before
-	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before SKIFF_DISTRIBUTIONS='$(or $(DISTRIBUTIONS),debian-12 debian-13 debian-12-runit debian-12-sysvinit alpine busybox)' \
+	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before SKIFF_DISTRIBUTIONS='$(or $(DISTRIBUTIONS),debian-12 debian-13 debian-12-runit debian-12-sysvinit busybox-openrc busybox)' \
 		go test -count=1 -timeout 60m -v ./test/install/systems
 
 .PHONY: test-apps
@@ -264,6 +271,10 @@ dist: ## cross-build dist/skiff-ARCH for amd64, arm64, arm (v7) and riscv64, and
 	@mkdir -p dist
 	for arch in $(DIST_ARCHS); do GOARCH=$$arch GOARM=7 $(GOBUILD) -o dist/skiff-$$arch . || exit 1; done
 	cd dist && sha256sum $(DIST_ARCHS:%=skiff-%) >SHA256SUMS
+
+.PHONY: source
+source: deps ## pack the last commit with all that it needs into dist/skiff-source.tar.gz, which builds without a network
+	@scripts/source '$(VERSION)' '$(COMMIT)' '$(DATE)' dist/skiff-source.tar.gz
 
 .PHONY: release
 release: bin/gate ## make all files of a release in dist/, signed with RELEASE_KEY=FILE, once make gate has passed; without a key, TRIAL=yes does not wait for that

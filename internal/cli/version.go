@@ -46,7 +46,9 @@ type program struct {
 	Name string `json:"name"`
 	// Version is the upstream project's version; empty for Skiff's own programs.
 	Version string `json:"version,omitempty"`
-	SHA256  string `json:"sha256"`
+	SHA256  string `json:"sha256,omitempty"`
+	// Path is only set for a program of the box, which a packager has chosen instead of an embedded one.
+	Path string `json:"path,omitempty"`
 }
 
 func readVersions() (versions, error) {
@@ -61,7 +63,7 @@ func readVersions() (versions, error) {
 		return v, fmt.Errorf("version: %w", err)
 	}
 	for _, e := range entries {
-		p := program{Name: e.Name, SHA256: e.SHA256}
+		p := program{Name: e.Name, SHA256: e.SHA256, Path: e.Path}
 		if e.Version != "" {
 			p.Version = semantic(e.Version)
 		}
@@ -118,8 +120,8 @@ func (v versions) write(w io.Writer) error {
 	row("go", strings.TrimPrefix(v.Kubernetes.GoVersion, "go")+" "+v.Kubernetes.Platform)
 	row("containerd", v.Containerd)
 	for _, p := range v.Programs {
-		if p.Version != "" {
-			row(p.Name, p.Version)
+		if text := p.Version + p.Path; text != "" { // it has at most one of them
+			row(p.Name, text)
 		}
 	}
 	if len(v.Programs) == 0 {

@@ -8,7 +8,7 @@
 //
 // scripts/payload builds them from the versions in go.mod, runc with the patches in runtime/runc, and writes them to
 // files/<GOARCH>/, which is not under version control. Without these files the package still compiles, but Available and
-// Stage return ErrMissing.
+// Stage return ErrMissing. A packager can leave runc out; Stage then makes a link to the system's.
 //
 //	dir, err := programs.Stage(filepath.Join(dataDir, "bin"), programs.Runc, programs.Monitor, programs.CNI)
 //	runc := filepath.Join(dir, programs.Runc)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"sync"
 )
 
@@ -33,6 +34,8 @@ type Entry struct {
 	Size   int64  `json:"size"`
 	// Stored is the name of the embedded file, which is compressed with zstd.
 	Stored string `json:"stored"`
+	// Path is set in place of all but Name for an executable that is not embedded, but installed on the box.
+	Path string `json:"path,omitempty"`
 }
 
 type manifest struct {
@@ -89,6 +92,12 @@ func readManifest(files fs.FS) (*manifest, error) {
 func Available() error {
 	_, err := builtin.manifest()
 	return err
+}
+
+// External reports whether a packager has chosen an executable of the box instead of an embedded one.
+func External(name string) bool {
+	entries, _ := Entries()
+	return slices.ContainsFunc(entries, func(e Entry) bool { return e.Name == name && e.Path != "" })
 }
 
 // Entries returns the embedded executables, for example for `skiff version`.

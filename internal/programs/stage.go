@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"syscall"
 
@@ -51,7 +52,9 @@ func (s *source) stage(binDir string, names ...string) (string, error) {
 		if err != nil {
 			return "", errors.Join(err, g.Wait())
 		}
-		if !rec.isVerified(e) {
+		if e.Path != "" {
+			g.Go(func() error { return link(dir, e) })
+		} else if !rec.isVerified(e) {
 			g.Go(func() error { return s.stageOne(dir, e, rec) })
 		}
 	}
@@ -68,6 +71,17 @@ func (s *source) stageOne(dir string, e Entry, rec *verifiedFiles) error {
 		}
 	}
 	return rec.add(e)
+}
+
+// link makes an executable of the box appear among the embedded ones. Its path is part of the ID of dir.
+func link(dir string, e Entry) error {
+	if _, err := exec.LookPath(e.Path); err != nil {
+		return fmt.Errorf("this skiff uses the system's %s, install it: %w", e.Name, err)
+	}
+	if err := os.Symlink(e.Path, filepath.Join(dir, e.Name)); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
 }
 
 // intact reports whether the file at path matches e.

@@ -58,6 +58,26 @@ func inodeOf(t *testing.T, path string) uint64 {
 	return ino
 }
 
+func TestStageSystemProgram(t *testing.T) {
+	path, bin := filepath.Join(t.TempDir(), "runc"), t.TempDir()
+	s := newSource(fstest.MapFS{"f/manifest.json": {Data: []byte(`{"entries":[{"name":"runc","path":"` + path + `"}]}`)}}, "f")
+	if _, err := s.stage(bin, "runc"); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("before it is installed: %v", err)
+	}
+	for _, content := range []string{"installed", "upgraded"} {
+		if err := os.WriteFile(path, []byte(content), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		dir, err := s.stage(bin, "runc")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := read(t, filepath.Join(dir, "runc")); got != content {
+			t.Errorf("staged %q, want %q", got, content)
+		}
+	}
+}
+
 func TestStage(t *testing.T) {
 	s := fakeSource(t, map[string]string{"runc": "I am runc", "kubectl": "I am kubectl"})
 	bin := t.TempDir()

@@ -26,7 +26,7 @@ var (
 // Kubernetes is the API version that servers and nodes report. It is a semantic version, because
 // clients and the conformance suite parse it. Its number is the version of the libraries in go.mod:
 // k8s.io/api v0.X.Y is Kubernetes v1.X.Y.
-const Kubernetes = "v1.37.2+skiff1"
+const Kubernetes = "v1.37.4+skiff1"
 
 // Major and Minor are the numbers of the Kubernetes version, as reported by /version.
 const (

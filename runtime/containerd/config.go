@@ -61,7 +61,9 @@ type Config struct {
 	// Runc, Monitor and Shim are the absolute paths of the executables. Runc and Shim must exist as
 	// long as any container that a shim has started with them.
 	Runc, Monitor, Shim string
-	Pause               PauseImage
+	// SystemRunc means that Runc lacks the patches in runtime/runc.
+	SystemRunc bool
+	Pause      PauseImage
 	// Runtimes are those that pods can use in place of runc.
 	Runtimes []InstalledRuntime
 

@@ -41,6 +41,7 @@ func Prepare(dataDir string, log *slog.Logger) (Config, error) {
 	return Config{
 		Layout:     layout,
 		Runc:       filepath.Join(dir, programs.Runc),
+		SystemRunc: programs.External(programs.Runc),
 		Monitor:    filepath.Join(dir, programs.Monitor),
 		Shim:       filepath.Join(dir, programs.Shim),
 		Pause:      PauseImage{Name: pause.Name, Digest: pause.Digest, Archive: pause.Archive},

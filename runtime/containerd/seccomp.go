@@ -1,13 +1,9 @@
 package containerd
 
-import (
-	"os"
-	"runtime"
-)
+import "os"
 
-// Seccomp reports whether containers can use seccomp profiles: the kernel must support them, and
-// the embedded runc must have been built with libseccomp (docs/getting-started/requirements.md).
+// Seccomp reports whether the kernel supports seccomp profiles.
 func Seccomp() bool {
 	_, err := os.Stat("/proc/sys/kernel/seccomp/actions_avail")
-	return err == nil && runtime.GOARCH != "riscv64"
+	return err == nil
 }

@@ -42,7 +42,7 @@ func newTaskRuntime(ic *plugin.InitContext, c *Config, newShims func(*plugin.Ini
 		return nil, fmt.Errorf("the task plugin (%T) or the event plugin (%T) has an unexpected type", instance, exchange)
 	}
 	return tasks.New(ic.Context, tasks.Config{
-		Dir: c.monitoredBundles(), Monitor: c.Monitor, Runc: c.Runc, RuncRoot: c.runcRoot(), Namespace: namespace,
+		Dir: c.monitoredBundles(), Monitor: c.Monitor, Runc: c.Runc, SystemRunc: c.SystemRunc, RuncRoot: c.runcRoot(), Namespace: namespace,
 		Events: roomMaker{publisher, c}, Logger: c.Logger,
 	}, shims)
 }

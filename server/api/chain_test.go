@@ -104,7 +104,7 @@ func TestAuthentication(t *testing.T) {
 		{pods, []string{"Authorization", "Bearer alice", "Impersonate-User", "bob", "Impersonate-Group", "h"}, 403, `cannot impersonate resource \"groups\"`},
 		{pods, []string{"Authorization", "Bearer alice", "Impersonate-User", "eve"}, 403, `users \"eve\" is forbidden: User \"alice\" cannot impersonate resource \"users\" in API group \"\" at the cluster scope`},
 		{pods, []string{"Authorization", "Bearer alice", "Impersonate-Group", "g"}, 400, "without impersonating a user"},
-		{"/version", []string{"Authorization", "Bearer bob"}, 200, "v1.37.2+skiff1"},
+		{"/version", []string{"Authorization", "Bearer bob"}, 200, "v1.37.4+skiff1"},
 		{"/metrics", []string{"Authorization", "Bearer bob"}, 403, `forbidden: User \"bob\" cannot get path \"/metrics\"`},
 	} {
 		code, body := do(t, f, http.MethodGet, tt.path, "", tt.headers...)

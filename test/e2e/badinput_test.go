@@ -92,7 +92,7 @@ func TestNotRoot(t *testing.T) {
 	refused(t, run("server"), 1, `^skiff: skiff server needs root, .*; run it with sudo$`)
 	refused(t, run("uninstall", "--yes", "--data-dir", h.DataDir), 1, `^skiff: skiff uninstall needs root`)
 	refused(t, run("images", "list", "--data-dir", h.DataDir), 1, `^skiff: images list: only root can manage images, run this command with sudo: open .*: permission denied$`)
-	if r := run("kubectl", "version", "--client"); r.Code != 0 || !strings.Contains(r.Stdout, "v1.37.2") {
+	if r := run("kubectl", "version", "--client"); r.Code != 0 || !strings.Contains(r.Stdout, "v1.37.4") {
 		t.Errorf("kubectl without root: code %d, %s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	if r := run("check", "--data-dir", h.DataDir); r.Code != 1 || !strings.Contains(r.Stdout, "root") {

@@ -1,9 +1,10 @@
 package helm
 
 import (
-	"debug/buildinfo"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -80,7 +81,6 @@ func TestBadInput(t *testing.T) {
 		{"typo.yaml", "-- typo.yaml --\napiVersion: helm.cattle.io/v1\nkind: Helmchart\n", "has no kind Helmchart"},
 		{"app", template + "{{ nope }}", `(app/templates/t.yaml:1): function "nope" not defined`},
 		{"app", chartFile + "-- app/values.schema.json --\n" + `{"required": ["host"]}`, "missing property 'host'"},
-		{"app", chartFile + "-- app/values.schema.json --\n" + `{"$ref": "file:///proc/self/cwd/own.json"}` + "\n-- own.json --\n{}", "no URLLoader"},
 		{"app", "-- app/Chart.yaml --\n{apiVersion: v2, name: app, version: 1.0.0, dependencies: [{name: db}]}", "helm dependency build"},
 		{"app", template + `{{ $s := "x" }}{{ range until 40 }}{{ $s = cat $s $s }}{{ end }}`, "more than the 128 MiB"},
 		{"app", template + `{{ $d := dict }}{{ $_ := set $d "d" $d }}{{ print $d }}`, "more than the 128 MiB"},
@@ -91,15 +91,32 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// TestTrimmed notices if the edits of scripts/trim-helm no longer remove these libraries.
-func TestTrimmed(t *testing.T) {
-	info, err := buildinfo.ReadFile(kubectl(t))
-	if err != nil {
-		t.Fatal(err)
+// TestSchemaReadsNothing checks that the schema of a chart or a subchart cannot make Helm read a file of the box,
+// which an error would quote, or request a URL.
+func TestSchemaReadsNothing(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a schema was requested") }))
+	defer server.Close()
+	const others = "\n-- own.json --\n{\"required\": [\"secret\"]}\n-- app/values.yaml --\ndb: {a: 1}\n" +
+		"-- app/charts/db/Chart.yaml --\n{apiVersion: v2, name: db, version: 1.0.0}\n"
+	for _, schema := range []string{"app/values.schema.json", "app/charts/db/values.schema.json"} {
+		for _, keyword := range []string{"$ref", "$dynamicRef", "$schema"} {
+			for _, url := range []string{"file:///proc/self/cwd/own.json", "proc/self/cwd/own.json", server.URL} {
+				files := fmt.Sprintf("%s-- %s --\n{%q: %q}%s", chartFile, schema, keyword, url, others)
+				_, err := search(t, files, helmchart.ImageSearch{Sources: []string{"app"}})
+				if err == nil || strings.Contains(err.Error(), "secret") || keyword == "$ref" && !strings.Contains(err.Error(), "is not supported") {
+					t.Errorf("%s with %s %s: %v", schema, keyword, url, err)
+				}
+			}
+		}
 	}
-	for _, module := range info.Deps {
-		if slices.Contains([]string{"wazero", "pq", "go-crypto", "govalidator"}, filepath.Base(module.Path)) {
-			t.Errorf("kubectl links %s", module.Path)
+}
+
+// TestDrivers checks that releases are only kept in the cluster, even if the definition of HelmChart allows more.
+func TestDrivers(t *testing.T) {
+	for _, driver := range []string{"sql", "memory"} {
+		request := helmchart.Request{Deploy: &helmchart.Release{Name: "app", Driver: driver}, Memory: 128 << 20}
+		if _, err := helmchart.Run(t.Context(), kubectl(t), request, nil); !strings.Contains(fmt.Sprint(err), "must be secret or configmap") {
+			t.Errorf("%s: %v", driver, err)
 		}
 	}
 }

@@ -103,7 +103,7 @@ func TestMethods(t *testing.T) {
 	for typ := range reachableTypes(t) {
 		delete(unused, typ.String())
 		if typ.NumMethod() > 0 && examples[typ.String()] == "" {
-			t.Errorf("templates can call methods of %s: add it to examples, and to chart_names in scripts/payload", typ)
+			t.Errorf("templates can call methods of %s: add it to examples, and to chart_names in scripts/overlay", typ)
 			continue
 		}
 		for method := range typ.Methods() {

@@ -124,7 +124,9 @@ func dropCapabilities() error {
 }
 
 func prctl(option, value uintptr) error {
-	if _, _, errno := syscall.AllThreadsSyscall6(unix.SYS_PRCTL, option, value, 0, 0, 0, 0); errno != 0 {
+	if _, _, errno := syscall.AllThreadsSyscall6(unix.SYS_PRCTL, option, value, 0, 0, 0, 0); errno == syscall.ENOTSUP {
+		return errors.New("this skiff was built with cgo; build it with `make build`, or with CGO_ENABLED=0")
+	} else if errno != 0 {
 		return errno
 	}
 	return nil

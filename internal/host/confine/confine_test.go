@@ -95,6 +95,9 @@ func TestConfined(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can change its user")
 	}
+	if _, _, errno := syscall.AllThreadsSyscall(syscall.SYS_GETPID, 0, 0, 0); errno != 0 {
+		t.Skip("a program with cgo cannot confine all of its threads; set CGO_ENABLED=0")
+	}
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -43,6 +43,10 @@ type cluster struct {
 }
 
 func connect(socket *os.File, release *helmchart.Release) (*cluster, error) {
+	// Helm's other drivers would connect to a database, or forget the release.
+	if release.Driver != "secret" && release.Driver != "configmap" {
+		return nil, fmt.Errorf("spec.driver must be secret or configmap, not %q", release.Driver)
+	}
 	conn, err := net.FileConn(socket)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the server: %w", err)

@@ -1,7 +1,7 @@
 // Package helm is the mode of the embedded kubectl that runs Helm's library for one helmchart.Request.
 //
-// Its tests are in test/helm and test/e2e, and use the built executable: that has a trimmed copy of the
-// library, and its templates can only call the methods that scripts/payload lists.
+// Its tests are in test/helm and test/e2e, and use the built executable: its templates can only call the
+// methods that scripts/overlay lists.
 package helm
 
 import (

@@ -71,12 +71,16 @@ func writeJSON(path string, value any) error {
 	return os.Rename(path+".new", path)
 }
 
-func (b bundle) readRecord() (record, error) {
-	var rec record
-	data, err := os.ReadFile(b.path(recordFile))
-	if err == nil && json.Unmarshal(data, &rec) != nil {
+func readJSON(path string, value any) error {
+	data, err := os.ReadFile(path)
+	if err == nil && json.Unmarshal(data, value) != nil {
 		err = os.ErrNotExist // not a tmpfs, and the power has failed
 	}
+	return err
+}
+
+func (b bundle) readRecord() (rec record, err error) {
+	err = readJSON(b.path(recordFile), &rec)
 	return rec, err
 }
 

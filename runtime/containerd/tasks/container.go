@@ -72,7 +72,13 @@ func (r *Runtime) createContainer(ctx context.Context, b bundle, spec *specs.Spe
 		return nil, fmt.Errorf("task %s: %w", b.id, errdefs.ErrAlreadyExists)
 	}
 	if err == nil {
-		err = errors.Join(writeJSON(b.path(specFile), spec), writeJSON(b.path(recordFile), rec), b.mountRootfs(opts.Rootfs))
+		err = b.mountRootfs(opts.Rootfs)
+	}
+	if err == nil {
+		if r.cfg.SystemRunc {
+			setHome(spec.Process, b.path(rootfsDir), spec.Mounts)
+		}
+		err = errors.Join(writeJSON(b.path(specFile), spec), writeJSON(b.path(recordFile), rec))
 	}
 	if err != nil {
 		return nil, errors.Join(err, b.remove())

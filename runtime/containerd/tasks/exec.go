@@ -108,6 +108,13 @@ func (e *execProcess) prepare(specPath string) error {
 	if err := os.Mkdir(e.dir, 0o700); err != nil {
 		return err
 	}
+	if c := e.container; c.runtime.cfg.SystemRunc {
+		var spec specs.Spec
+		if err := readJSON(c.bundle.path(specFile), &spec); err != nil {
+			return err
+		}
+		setHome(e.spec, c.bundle.path(rootfsDir), spec.Mounts)
+	}
 	return writeJSON(specPath, e.spec)
 }
 

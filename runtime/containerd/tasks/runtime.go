@@ -31,6 +31,8 @@ type Config struct {
 	Dir string
 	// Monitor and Runc are executables.
 	Monitor, Runc string
+	// SystemRunc means that Runc lacks the patches in runtime/runc.
+	SystemRunc bool
 	// RuncRoot is the option Root of the runtime whose tasks need no shim.
 	RuncRoot string
 	// Namespace is the containerd namespace of CRI.

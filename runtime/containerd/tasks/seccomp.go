@@ -18,7 +18,7 @@ const maxFilters = 16
 // (docs/internals/adr/0038-seccomp-filters-are-compiled-once.md). If that fails, it returns the profile itself: runc
 // then compiles it, or says what is wrong with it.
 func (r *Runtime) precompile(ctx context.Context, profile *specs.LinuxSeccomp) *specs.LinuxSeccomp {
-	if profile == nil || needsListener(profile) {
+	if profile == nil || r.cfg.SystemRunc || needsListener(profile) {
 		return profile
 	}
 	filter, err := r.compile(ctx, profile)

@@ -9,10 +9,7 @@
 package images
 
 import (
-	"archive/tar"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path"
 	"path/filepath"
@@ -31,7 +28,7 @@ import (
 // The archives with the lowest layers of images, in the directory of programs.
 const (
 	debian  = "debian.tar"
-	alpine  = "busybox.tar"
+	busybox = "busybox.tar"
 	scratch = ""
 )
 
@@ -70,6 +67,8 @@ func all(served []file) []image {
 	webserver := func(picture string) []file {
 		return append([]file{{to: picture, text: picture}, {to: "data.json", text: `{"image": "` + picture + `"}`}}, agnhost...)
 	}
+	// The spec for image volumes recognizes this file by the name of the distribution in upstream's image.
+	release := file{to: "etc/os-release", text: `NAME="BusyBox in place of Alpine Linux"` + "\n"}
 	nginx := []file{{to: "etc/nginx/nginx.conf", text: nginxConf}}
 	consumer := []file{program("resource-consumer", "consumer"), {to: "consume-cpu/"}, program("consume-cpu", "consume-cpu/consume-cpu")}
 	serve := v1.Config{Cmd: []string{"nginx", "-g", "daemon off;"}}
@@ -78,7 +77,7 @@ func all(served []file) []image {
 		pause,
 		{is(upstream.Agnhost), debian, slices.Concat(agnhost, served), v1.Config{Entrypoint: []string{"/agnhost"}, Cmd: []string{"pause"}}},
 		{is(upstream.AgnhostPrev), debian, agnhost, v1.Config{Entrypoint: []string{"/agnhost"}, Cmd: []string{"pause"}}},
-		{is(upstream.Kitten), alpine, webserver("kitten.jpg"), v1.Config{Entrypoint: []string{"/agnhost"}, Cmd: []string{"test-webserver"}}},
+		{is(upstream.Kitten), busybox, append(webserver("kitten.jpg"), release), v1.Config{Entrypoint: []string{"/agnhost"}, Cmd: []string{"test-webserver"}}},
 		{is(upstream.Nautilus), debian, webserver("nautilus.jpg"), v1.Config{Entrypoint: []string{"/agnhost"}, Cmd: []string{"test-webserver"}}},
 		{is(upstream.APIServer), debian, []file{program("sample-apiserver", "sample-apiserver")}, v1.Config{Entrypoint: []string{"/sample-apiserver"}}},
 		{is(upstream.Etcd), debian, []file{program("etcd", "usr/local/bin/etcd")}, v1.Config{Cmd: []string{"/usr/local/bin/etcd"}}},
@@ -94,17 +93,13 @@ func all(served []file) []image {
 
 // csi returns the images in upstream's manifests for CSI drivers and device plugins: BusyBox, and those whose program has been
 // built.
-func csi(programs string) (images []image, err error) {
-	applets, err := applets(filepath.Join(programs, alpine))
-	if err != nil {
-		return nil, err
-	}
+func csi(programs string) (images []image) {
 	for _, c := range upstream.GetImageConfigs() {
 		full := c.GetE2EImage()
 		base, _, _ := strings.Cut(path.Base(full), ":")
 		from := filepath.Join("csi", base)
 		if base == "busybox" {
-			images = append(images, image{full, alpine, applets, v1.Config{Cmd: []string{"sh"}}})
+			images = append(images, image{full, busybox, nil, v1.Config{Cmd: []string{"sh"}}})
 		} else if _, err := os.Stat(filepath.Join(programs, from)); err == nil {
 			images = append(images, image{full, debian, []file{program(from, base)}, v1.Config{Entrypoint: []string{"/" + base}}})
 		}
@@ -112,7 +107,7 @@ func csi(programs string) (images []image, err error) {
 	if _, err := os.Stat(filepath.Join(programs, devicePlugin)); err == nil {
 		images = append(images, image{devicePluginImage, debian, []file{program(devicePlugin, devicePlugin)}, v1.Config{Entrypoint: []string{"/" + devicePlugin}}})
 	}
-	return images, nil
+	return images
 }
 
 // The specs for DRA run a device plugin as well. The name of its image is only in their manifest.
@@ -121,35 +116,13 @@ const (
 	devicePluginImage = "registry.k8s.io/e2e-test-images/" + devicePlugin + ":1.8.0"
 )
 
-// applets returns links to the programs of BusyBox that Alpine has in other directories than bin, where they are in
-// upstream's image.
-func applets(root string) (links []file, err error) {
-	f, err := os.Open(root)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	for r := tar.NewReader(f); ; {
-		h, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return links, nil
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", root, err)
-		}
-		if h.Linkname == "/bin/busybox" && path.Dir(h.Name) != "bin" {
-			links = append(links, file{to: "bin/" + path.Base(h.Name), link: "busybox"})
-		}
-	}
-}
-
 // Set contains images by their names.
 type Set map[name.Tag]v1.Image
 
 // Build returns all images. The directory contains the programs and the lowest layers.
 func Build(programs string) (Set, error) {
 	bases := map[string]v1.Layer{}
-	for _, base := range []string{debian, alpine} {
+	for _, base := range []string{debian, busybox} {
 		layer, err := tarball.LayerFromFile(filepath.Join(programs, base))
 		if err != nil {
 			return nil, fmt.Errorf("read a root file system: %w", err)
@@ -164,12 +137,8 @@ func Build(programs string) (Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	others, err := csi(programs)
-	if err != nil {
-		return nil, err
-	}
 	made := Set{}
-	for _, i := range append(all(served), others...) {
+	for _, i := range append(all(served), csi(programs)...) {
 		tag, err := name.NewTag(i.name)
 		if err != nil {
 			return nil, err

@@ -15,7 +15,7 @@ import (
 )
 
 // distributions are those that `make test-long` tries. `make test-install` sets $SKIFF_DISTRIBUTIONS.
-const distributions = "debian-12 alpine"
+const distributions = "debian-12 busybox-openrc"
 
 // TestLifeOfABox installs Skiff with one line, reboots the box, adds a second one, upgrades, and
 // uninstalls, which must leave nothing behind. With $SKIFF_BEFORE, the first installation is that of
@@ -90,7 +90,7 @@ func TestRefused(t *testing.T) {
 	}
 	t.Parallel()
 	r := newRelease(t, "")
-	s := New(t, Config{Distribution: "alpine", Name: "box"})
+	s := New(t, Config{Distribution: "busybox-openrc", Name: "box"})
 	for _, box := range []struct{ name, prepare, args, want string }{
 		{"no space for the download", "mount -t tmpfs -o size=1m tmpfs /tmp && mount -t tmpfs -o size=1m tmpfs /var/tmp", "", "256 MiB are needed"},
 		{"read-only /usr", "mount --bind /usr /usr && mount -o remount,ro,bind /usr && mkdir /opt/bin && mount -t tmpfs -o ro tmpfs /opt/bin", "", "read-only"},
