@@ -27,7 +27,7 @@ import (
 
 // fixture is a proxy whose ports 80 and 443 are at free ones.
 type fixture struct {
-	*testing.T
+	testing.TB
 	*server
 	// plain and secure are the addresses of the ports.
 	plain, secure string
@@ -35,8 +35,8 @@ type fixture struct {
 	certificates  []any
 }
 
-func newFixture(t *testing.T) *fixture {
-	f := &fixture{T: t}
+func newFixture(t testing.TB) *fixture {
+	f := &fixture{TB: t}
 	f.server = newServer(Config{Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(func() { cancel(); f.background.Wait(); f.transports.close() })

@@ -38,26 +38,32 @@ func hasDotSegments(path string) bool {
 
 // isAmbiguous reports whether a path has what only some backends take for a dot segment, such as Tomcat and those on Windows.
 func isAmbiguous(path string) bool {
-	return strings.Contains(path, "/..;") || strings.Contains(path, "/.;") || strings.Contains(path, `/..\`) || strings.Contains(path, `\..\`) || strings.Contains(path, `\../`)
+	return strings.Contains(path, "/..;") || strings.Contains(path, "/.;") || strings.Contains(path, `/..\`) || strings.Contains(path, `\..\`) ||
+		strings.Contains(path, `\../`) || strings.HasSuffix(path, `\..`)
 }
 
 // rejectParameters refuses a path such as /a;x/b if /a/b has another route. Servlet containers take them for the same.
 func (x *exchange) rejectParameters() bool {
 	asked := x.path
-	if !strings.Contains(asked[:strings.LastIndexByte(asked, '/')], ";") {
+	if !strings.Contains(asked, ";") {
 		return false
 	}
-	segments := strings.Split(asked, "/")
-	for i := range len(segments) - 1 {
-		segments[i], _, _ = strings.Cut(segments[i], ";")
+	// Tomcat removes parameters before it decodes the path, so for it, %2F does not end one.
+	for _, escaped := range []string{escape(asked), x.r.URL.EscapedPath()} {
+		segments := strings.Split(escaped, "/")
+		for i := range len(segments) - 1 {
+			segments[i], _, _ = strings.Cut(segments[i], ";")
+		}
+		var bare url.URL
+		setEscapedPath(&bare, strings.Join(segments, "/"))
+		x.path = normalize(&bare)
+		other := x.t.find(x)
+		if x.path = asked; other != nil && other.route != x.route {
+			x.fail(http.StatusBadRequest, "The path is invalid.")
+			return true
+		}
 	}
-	x.path = normalize(&url.URL{Path: strings.Join(segments, "/")})
-	other := x.t.find(x)
-	if x.path = asked; other == nil || other.route == x.route {
-		return false
-	}
-	x.fail(http.StatusBadRequest, "The path is invalid.")
-	return true
+	return false
 }
 
 // escapeRest escapes the characters that a client should have escaped. With one of them, package url would encode the

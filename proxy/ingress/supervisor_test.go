@@ -91,7 +91,7 @@ func (n *node) await(what string, holds func() bool) {
 // newNode configures a route whose backend echoes requests, and connections that ask for an upgrade.
 func newNode(t *testing.T) *node {
 	t.Parallel()
-	n := &node{fixture: &fixture{T: t}, secrets: cachetesting.NewFakeControllerSource(), health: &health{}}
+	n := &node{fixture: &fixture{TB: t}, secrets: cachetesting.NewFakeControllerSource(), health: &health{}}
 	t.Cleanup(n.secrets.Shutdown)
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	n.must(err)
@@ -288,7 +288,7 @@ func TestGroupOfPort(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can change its group")
 	}
-	f := &fixture{T: t}
+	f := &fixture{TB: t}
 	socket, err := openPort(t.Context(), 0)
 	f.must(err)
 	defer socket.Close()
