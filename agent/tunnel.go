@@ -9,6 +9,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 
 	"skiff/agent/tunnel"
+	"skiff/internal/chans"
 	"skiff/internal/kube/nodeutil"
 	"skiff/internal/protocol/clusterinfo"
 )
@@ -19,10 +20,7 @@ func (a *Agent) runTunnels(ctx context.Context) error {
 	nodes := a.informers.Nodes().Lister()
 	changed := make(chan struct{}, 1)
 	a.identity.OnInfo(func(clusterinfo.Info) {
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		chans.Notify(changed)
 	})
 	return tunnel.Run(ctx, tunnel.Config{
 		Servers:    a.identity.Servers,

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -55,12 +56,7 @@ func newKernel(cfg Config) (*kernel, error) {
 }
 
 func hasFamily(prefixes []netip.Prefix, v6 bool) bool {
-	for _, p := range prefixes {
-		if p.Addr().Is6() == v6 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Addr().Is6() == v6 })
 }
 
 // families returns the names of the address families, as in metrics and health checks.

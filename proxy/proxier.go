@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/informers"
 	"skiff/proxy/healthcheck"
 	"skiff/proxy/service"
@@ -242,9 +243,7 @@ func (p *proxier) resetUntilDone(ctx context.Context) {
 		if !failed {
 			slog.Error("cannot replace service rules, retrying", "err", err)
 		}
-		select {
-		case <-time.After(retryAfter):
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retryAfter) {
 			return
 		}
 	}

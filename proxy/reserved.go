@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
+	"skiff/internal/chans"
 	"skiff/proxy/service"
 )
 
@@ -21,10 +22,7 @@ func (p *proxier) addressesChanged() {
 	p.mu.Lock()
 	p.reservedStale = true
 	p.mu.Unlock()
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(p.wake)
 }
 
 // setAddedRanges changes the added service ranges, and the box's networks that overlap them.

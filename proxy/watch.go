@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -11,6 +12,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/grant"
 	"skiff/internal/kube/informers"
 	"skiff/proxy/service"
@@ -130,9 +132,7 @@ func (p *proxier) nodeChanged(old, now *corev1.Node) {
 	}
 	leaving := now == nil || now.DeletionTimestamp != nil ||
 		slices.ContainsFunc(now.Spec.Taints, func(t corev1.Taint) bool { return t.Key == toBeDeleted })
-	if now == nil {
-		now = old
-	}
+	now = cmp.Or(now, old)
 	if now.Name != p.currentNode().Name {
 		return
 	}
@@ -185,8 +185,5 @@ func (p *proxier) mark(key string) {
 	p.mu.Unlock()
 	p.health.Queued()
 	p.metrics.changeSeen()
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(p.wake)
 }

@@ -1,6 +1,7 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -19,6 +20,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/connrotation"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/apiclient"
 	"skiff/internal/pki"
 	"skiff/internal/protocol/clusterinfo"
@@ -96,10 +98,8 @@ func retryUntilRefused(ctx context.Context, r *outageLog, server string, clock *
 			return fmt.Errorf("join: %w", err)
 		}
 		r.failed(server, err)
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, delay) {
 			return ctx.Err()
-		case <-time.After(delay):
 		}
 	}
 }
@@ -116,9 +116,7 @@ func open(cfg Config) (*NodeIdentity, error) {
 	if cfg.Dial == nil {
 		cfg.Dial = (&net.Dialer{}).DialContext
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	conns := connrotation.NewDialer(connrotation.DialFunc(cfg.Dial))
 	m := &NodeIdentity{
 		conns: conns,
@@ -345,9 +343,7 @@ func hostPort(server string) (string, error) {
 		return "", fmt.Errorf("server: %q is not an address like https://HOST:6443", server)
 	}
 	port := u.Port()
-	if port == "" {
-		port = "6443"
-	}
+	port = cmp.Or(port, "6443")
 	return net.JoinHostPort(u.Hostname(), port), nil
 }
 

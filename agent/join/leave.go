@@ -9,6 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/client-go/kubernetes"
 
+	"skiff/internal/chans"
 	"skiff/internal/protocol/clusterinfo"
 )
 
@@ -48,10 +49,8 @@ func Leave(ctx context.Context, cfg Config) error {
 		if _, answered := errors.AsType[*apierrors.StatusError](err); answered {
 			return errors.New(oneLine(err.Error()))
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, firstRetry) {
 			return fmt.Errorf("no server answers: %w", err)
-		case <-time.After(firstRetry):
 		}
 	}
 }

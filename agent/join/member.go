@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/connrotation"
 
+	"skiff/internal/chans"
 	"skiff/internal/pki"
 	"skiff/internal/protocol/clusterinfo"
 )
@@ -158,10 +159,7 @@ func (m *NodeIdentity) SetAddresses(ips []netip.Addr) {
 
 // checkCertificates makes Run check the certificates.
 func (m *NodeIdentity) checkCertificates() {
-	select {
-	case m.wake <- struct{}{}:
-	default: // a check is pending already
-	}
+	chans.Notify(m.wake)
 }
 
 // rotationSpread is the period over which nodes request certificates after a CA rotation.

@@ -2,6 +2,7 @@ package join
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -30,9 +31,7 @@ func PostWithToken(ctx context.Context, cfg Config, path string, body []byte) ([
 	if cfg.Dial == nil {
 		cfg.Dial = (&net.Dialer{}).DialContext
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	a := &tokenPost{cfg: cfg, server: server, path: path, body: body, clock: &serverClock{}}
 	var answer []byte
 	err = retryUntilRefused(ctx, &outageLog{log: cfg.Logger}, cfg.Server, a.clock, func() (err error) {

@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/kubelet/api"
+	"skiff/internal/chans"
 )
 
 // portRetry is the delay between attempts to listen on a port that another program uses.
@@ -41,8 +42,8 @@ func (k *Kubelet) apiConfig() api.Config {
 	return api.Config{
 		NodeName: k.cfg.NodeName, Pods: k.pods, Runtime: k.deps.Runtime, Images: k.deps.Images, Client: k.deps.Client,
 		Certificate: k.deps.Certificate, ClientCAs: k.deps.ClientCAs,
-		Authenticator: k.deps.Authenticator, Authorizer: k.deps.Authorizer,
-		Cgroups: k.cgroups, SandboxImage: k.deps.SandboxImage, Machine: k.resources.machine.identity(),
+		Authorizer: k.deps.Authorizer,
+		Cgroups:    k.cgroups, SandboxImage: k.deps.SandboxImage, Machine: k.resources.machine.identity(),
 		TLS: k.cfg.TLS, DataDir: k.cfg.DataDir, LocalVolumes: k.localVolumes, VolumeUsage: k.volumes.Usage, Collectors: k.collectors(), Log: k.log,
 		SharedImages: k.imageHolder,
 	}
@@ -110,9 +111,7 @@ func listen(ctx context.Context, cfg Config, log *slog.Logger, events *events) (
 			log.Warn("port of the node's API is in use, only the cluster's servers can reach the API until it is free", "err", err)
 			events.node(corev1.EventTypeWarning, "NodeAPIPortInUse", fmt.Sprintf("Another program listens on port %d of this node", cfg.Port))
 		}
-		select {
-		case <-time.After(portRetry):
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, portRetry) {
 			return nil, ctx.Err()
 		}
 	}

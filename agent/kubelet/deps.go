@@ -8,7 +8,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apiserver/pkg/authentication/authenticator"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
@@ -72,11 +71,8 @@ type Deps struct {
 	// ClientCAs returns the CAs that verify client certificates at the node's API, including the
 	// API server's.
 	ClientCAs func() *x509.CertPool
-	// Authenticator and Authorizer control access to the node's API. If they are nil, client
-	// certificates are verified with ClientCAs, bearer tokens with a TokenReview, and access to the
-	// node's subresources with a SubjectAccessReview.
-	Authenticator authenticator.Request
-	Authorizer    authorizer.UnconditionalAuthorizer
+	// Authorizer controls access to the node's API. If it is nil, the API server is asked.
+	Authorizer authorizer.UnconditionalAuthorizer
 
 	// OnPodCIDRs is called with the node's pod CIDRs when they become known and when they change.
 	// If it fails, the node is NotReady and the call is retried.

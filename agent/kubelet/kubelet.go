@@ -1,6 +1,7 @@
 package kubelet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -101,9 +102,7 @@ func New(cfg Config, deps Deps) (*Kubelet, error) {
 	if deps.Client == nil || deps.Runtime == nil || deps.Images == nil {
 		return nil, errors.New("kubelet: Client, Runtime and Images are required")
 	}
-	if deps.Logger == nil {
-		deps.Logger = slog.New(slog.DiscardHandler)
-	}
+	deps.Logger = cmp.Or(deps.Logger, slog.New(slog.DiscardHandler))
 	metrics := instrumented.New()
 	deps.Runtime, deps.Images = metrics.Runtime(deps.Runtime), metrics.Images(deps.Images)
 	k := &Kubelet{cfg: cfg, deps: deps, log: deps.Logger, runtimeMetrics: metrics, nodeIPs: new(atomic.Pointer[[]netip.Addr]), api: &apiServer{}}

@@ -13,6 +13,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	coordinationclient "k8s.io/client-go/kubernetes/typed/coordination/v1"
+
+	"skiff/internal/chans"
 )
 
 // defaultLease is the same as upstream's default for nodeLeaseDurationSeconds.
@@ -50,10 +52,7 @@ func (l *leaseController) setDuration(d time.Duration) {
 }
 
 func (l *leaseController) renewSoon() {
-	select {
-	case l.trigger <- struct{}{}:
-	default: // a renewal is already pending
-	}
+	chans.Notify(l.trigger)
 }
 
 // run renews the lease until ctx is canceled. A renewal is a plain update that only changes the

@@ -13,6 +13,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"skiff/internal/chans"
 )
 
 // register creates the Node object, or adopts the existing one. It retries until it succeeds, and
@@ -32,10 +34,8 @@ func (m *nodeStatusManager) register(ctx context.Context, onReady func()) bool {
 		if m.runtime.refresh(ctx); m.readyWithoutServer() {
 			onReady()
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, delay) {
 			return false
-		case <-time.After(delay):
 		}
 	}
 }

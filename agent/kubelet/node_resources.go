@@ -1,6 +1,7 @@
 package kubelet
 
 import (
+	"maps"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -40,9 +41,7 @@ func (n *nodeResources) capacity() corev1.ResourceList {
 	if err := unix.Statfs(n.dir, &st); err == nil {
 		out[corev1.ResourceEphemeralStorage] = *resource.NewQuantity(int64(st.Blocks)*int64(st.Bsize), resource.BinarySI)
 	}
-	for name, q := range n.machine.hugepages {
-		out[name] = q
-	}
+	maps.Copy(out, n.machine.hugepages)
 	return out
 }
 

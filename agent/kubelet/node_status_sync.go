@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/informers"
 	"skiff/internal/kube/nodeutil"
 )
@@ -38,10 +39,7 @@ const (
 
 // syncSoon triggers a sync of the node's status.
 func (m *nodeStatusManager) syncSoon() {
-	select {
-	case m.trigger <- struct{}{}:
-	default:
-	}
+	chans.Notify(m.trigger)
 }
 
 // handler returns an event handler for the Node object. It triggers a sync if another client has

@@ -21,6 +21,7 @@ import (
 	"skiff/agent/kubelet/volume/csi"
 	"skiff/agent/kubelet/volume/iscsi"
 	"skiff/agent/kubelet/volume/iscsi/initiator"
+	"skiff/internal/chans"
 )
 
 // pluginRetry is the delay before plugins are watched again after an error.
@@ -93,9 +94,7 @@ func (k *Kubelet) runPlugins(ctx context.Context) error {
 			return ctx.Err()
 		}
 		k.log.Error("cannot watch for plugins, retrying", "err", err)
-		select {
-		case <-time.After(pluginRetry):
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, pluginRetry) {
 			return ctx.Err()
 		}
 	}

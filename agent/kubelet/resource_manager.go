@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
@@ -15,6 +13,7 @@ import (
 	"skiff/agent/kubelet/pod"
 	"skiff/agent/kubelet/resourcemanager"
 	"skiff/agent/kubelet/topology"
+	"skiff/internal/files/atomicfile"
 )
 
 // makeResourceManager creates the manager of exclusive CPUs and memory, if there is a policy for them.
@@ -22,7 +21,7 @@ func (k *Kubelet) makeResourceManager() error {
 	opts, file := k.cfg.Options.Policies, filepath.Join(k.cfg.DataDir, "assignments.json")
 	if !opts.Any() {
 		// Pods may be resized until there is a policy again.
-		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.Remove(file); err != nil {
 			k.log.Warn("cannot forget which CPUs and memory containers had", "err", err)
 		}
 		if opts.CPU.Reserved.IsEmpty() {

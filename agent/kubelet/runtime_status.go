@@ -17,6 +17,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/chans"
 	"skiff/internal/kube/featuregate"
 	"skiff/runtime/cri"
 )
@@ -62,10 +63,8 @@ func (r *runtimeMonitor) waitForRuntime(ctx context.Context) error {
 		if delay == 5*time.Second {
 			warnings.Do(func() { r.log.Warn("the container runtime does not respond", "err", err) })
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, delay) {
 			return ctx.Err()
-		case <-time.After(delay):
 		}
 	}
 }

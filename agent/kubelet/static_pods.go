@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"skiff/agent/kubelet/pod"
+	"skiff/internal/chans"
 	"skiff/internal/files/dirwatch"
 )
 
@@ -83,10 +84,8 @@ func (s *staticPods) run(ctx context.Context) error {
 		}
 		s.log.Warn("cannot watch the static pod directory, changes are ignored until it is available again", "dir", s.dir, "err", err)
 		for err != nil {
-			select {
-			case <-ctx.Done():
+			if !chans.Sleep(ctx, watchRetry) {
 				return ctx.Err()
-			case <-time.After(watchRetry):
 			}
 			var watch *dirwatch.Watch
 			if watch, err = watchStaticPods(s.dir); err == nil {
@@ -132,10 +131,8 @@ func (s *staticPods) follow(ctx context.Context) error {
 			if err != nil {
 				return errors.Join(err, watch.Close())
 			}
-			select {
-			case <-ctx.Done():
+			if !chans.Sleep(ctx, settleFiles) {
 				return ctx.Err()
-			case <-time.After(settleFiles):
 			}
 		case <-poll:
 		case <-ctx.Done():
@@ -280,14 +277,9 @@ func (s *staticPods) read(name string) (*corev1.Pod, error) {
 	p.UID = types.UID(hex.EncodeToString(sum.Sum(nil)[:16]))
 	p.ResourceVersion = "" // the file may be the output of kubectl get
 	p.Name += "-" + strings.ToLower(s.nodeName)
-	if p.Namespace == "" {
-		p.Namespace = metav1.NamespaceDefault
-	}
+	p.Namespace = cmp.Or(p.Namespace, metav1.NamespaceDefault)
 	p.Spec.NodeName = s.nodeName
-	if p.Annotations == nil {
-		p.Annotations = map[string]string{}
-	}
-	p.Annotations[pod.AnnotationSource] = "file"
+	metav1.SetMetaDataAnnotation(&p.ObjectMeta, pod.AnnotationSource, "file")
 	p.Annotations[pod.AnnotationHash] = string(p.UID)
 	p.Annotations[pod.AnnotationSeen] = time.Now().Format(time.RFC3339Nano)
 	p.Spec.Tolerations = append(p.Spec.Tolerations, corev1.Toleration{Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute})

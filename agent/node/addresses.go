@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"skiff/internal/chans"
 	"skiff/internal/host/hostnet"
 )
 
@@ -58,10 +59,7 @@ func (a *Addresses) Notify() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, c := range a.subscribers {
-		select {
-		case c <- struct{}{}:
-		default: // a notification is pending already
-		}
+		chans.Notify(c)
 	}
 }
 

@@ -1,10 +1,9 @@
 package node
 
 import (
-	"errors"
-	"io/fs"
-	"os"
 	"path/filepath"
+
+	"skiff/internal/files/atomicfile"
 )
 
 // TrustChanged must be called when the cluster no longer trusts a CA or a key that it did before. Pods get new tokens,
@@ -24,7 +23,7 @@ func overlayKeyFile(dataDir string) string { return filepath.Join(dataDir, "agen
 // gets a new one of these when it starts, or with ReloadOverlayKey.
 func DiscardKeys(dataDir string) error {
 	for _, path := range []string{overlayKeyFile(dataDir), filepath.Join(dataDir, "agent", "node.key")} {
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.Remove(path); err != nil {
 			return err
 		}
 	}

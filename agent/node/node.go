@@ -26,6 +26,7 @@ import (
 	"skiff/agent/kubelet"
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/rootdir"
+	"skiff/internal/chans"
 	"skiff/internal/host/userlimit"
 	"skiff/internal/kube/apiclient"
 	"skiff/internal/kube/defaults"
@@ -315,10 +316,7 @@ func (n *Node) runDaemon(ctx context.Context, d importer, imagesChanged chan<- s
 	group.Go(func() error { return watcher.Run(ctx) })
 	group.Go(func() error {
 		return d.WatchImages(ctx, func() {
-			select {
-			case imagesChanged <- struct{}{}:
-			default: // a notification is pending already
-			}
+			chans.Notify(imagesChanged)
 		})
 	})
 	group.Go(func() error {

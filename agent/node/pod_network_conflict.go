@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -48,9 +49,6 @@ type OtherPodsError struct {
 
 // Error implements error.
 func (o *OtherPodsError) Error() string {
-	dir := o.DataDir
-	if dir == "" {
-		dir = "DIR"
-	}
+	dir := cmp.Or(o.DataDir, "DIR")
 	return fmt.Sprintf("pods of another data directory still use addresses in %s (%s): stop them with `skiff killall --data-dir %s`, or start skiff with that data directory", o.Network, o.Link, dir)
 }

@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/informers"
 	"skiff/internal/protocol/clusterinfo"
 	"skiff/internal/protocol/ingressconfig"
@@ -44,10 +45,7 @@ func (n *Node) publishSources(ctx context.Context) {
 
 // checkSources wakes publishSources.
 func (n *Node) checkSources() {
-	select {
-	case n.sourcesStale <- struct{}{}:
-	default:
-	}
+	chans.Notify(n.sourcesStale)
 }
 
 func (n *Node) ensureSources(ctx context.Context) error {

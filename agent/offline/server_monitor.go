@@ -13,6 +13,8 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -101,10 +103,8 @@ func (s *serverMonitor) pingUntilUp(up chan struct{}) {
 		delay := s.delay
 		s.delay = min(2*delay, longestPing)
 		s.mu.Unlock()
-		select {
-		case <-s.ctx.Done():
+		if !chans.Sleep(s.ctx, delay/2+rand.N(delay/2+1)) {
 			return
-		case <-time.After(delay/2 + rand.N(delay/2+1)):
 		}
 		ctx, cancel := context.WithTimeout(s.ctx, pingTimeout)
 		err := s.ping(ctx)

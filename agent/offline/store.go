@@ -6,12 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
 	"k8s.io/client-go/kubernetes"
+
+	"skiff/internal/chans"
 )
 
 // Store holds on disk what a node knows of its cluster. It is safe for concurrent use.
@@ -99,10 +103,7 @@ func (s *Store) Complete() bool {
 }
 
 func (s *Store) signalRecovery() {
-	select {
-	case s.recovered <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.recovered)
 }
 
 // ping reads this node's own Node object, which every node is allowed to do.
@@ -115,10 +116,7 @@ func (s *Store) ping(ctx context.Context) error {
 func (s *Store) rewriteAll(why error) {
 	s.log.Error("the node's offline store was damaged; it was renamed, and a new one is written", "file", s.file.path+".damaged", "err", why)
 	s.mu.Lock()
-	var again []*persister
-	for _, f := range s.persisters {
-		again = append(again, f)
-	}
+	again := slices.Collect(maps.Values(s.persisters))
 	for at, o := range s.configObjects {
 		s.mark(at, o.Marshal, promptly)
 	}

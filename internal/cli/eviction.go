@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -49,9 +50,7 @@ func (p *parser) freeResources(k *kubelet.Options) {
 		Hard: eviction.DefaultHard(), Soft: p.thresholds(flagEvictionSoft), GracePeriods: map[eviction.Signal]time.Duration{},
 		MinimumReclaim: p.thresholds(flagEvictionReclaim), MaxPodGracePeriod: int64(p.number(flagEvictionMaxGrace)), PressureTransitionPeriod: p.duration(flagEvictionTransition),
 	}
-	for signal, amount := range p.thresholds(flagEvictionHard) {
-		k.Eviction.Hard[signal] = amount
-	}
+	maps.Copy(k.Eviction.Hard, p.thresholds(flagEvictionHard))
 	for signal, text := range p.signals(flagEvictionSoftGrace) {
 		d, err := time.ParseDuration(text)
 		if err != nil || d <= 0 {

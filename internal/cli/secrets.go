@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
 
+	"skiff/internal/chans"
 	"skiff/server/encryption"
 )
 
@@ -150,10 +151,8 @@ func rotateSecrets(c *cli.Context) error {
 // awaitRotation returns when the rotation is done, or has made no progress for rotateStallTimeout.
 func awaitRotation(ctx context.Context, client kubernetes.Interface, s encryption.StatusResponse) (encryption.StatusResponse, error) {
 	for changed := time.Now(); !s.Done && time.Since(changed) < rotateStallTimeout; {
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, rotateInterval) {
 			return s, ctx.Err()
-		case <-time.After(rotateInterval):
 		}
 		now, err := encryptionStatus(ctx, client)
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"skiff/internal/chans"
 	"skiff/internal/files/datadir"
 	"skiff/server/backup"
 	"skiff/server/cluster/carotation"
@@ -185,10 +186,8 @@ func awaitStatus[T any](ctx context.Context, t *theft, path string, patience tim
 		if err == nil && !reflect.DeepEqual(now, last) {
 			last, changed = now, time.Now()
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, rotateInterval) {
 			return last, ctx.Err()
-		case <-time.After(rotateInterval):
 		}
 	}
 	return last, err

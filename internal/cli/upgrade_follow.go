@@ -10,6 +10,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"skiff/internal/chans"
 	"skiff/internal/printable"
 	"skiff/server/controllers/upgrade"
 )
@@ -46,9 +47,7 @@ func followUpgrade(ctx context.Context, w io.Writer, get func(context.Context) (
 		if time.Since(answered) > patience {
 			return fmt.Errorf("upgrade: there is no news of the upgrade; see `skiff status`: %w", cmp.Or(err, errors.New("no controller has taken it up")))
 		}
-		select {
-		case <-time.After(followInterval):
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, followInterval) {
 			return errors.New("upgrade: the cluster continues without this command; `skiff upgrade` shows the progress again")
 		}
 	}

@@ -61,7 +61,7 @@ func (c *Certificate) renewIfDue() (renewed bool, err error) {
 // replaced.
 func (c *Certificate) isDue() bool {
 	leaf := c.current.Load().Leaf
-	return due(leaf, c.pki.clock.Now(), c.lifetime()) || !c.authority().state.Load().signed(leaf)
+	return due(leaf, c.pki.clock.Now(), DefaultLifetime) || !c.authority().state.Load().signed(leaf)
 }
 
 // GetCertificate implements tls.Config.GetCertificate.
@@ -117,7 +117,7 @@ func (c *Certificate) load() error {
 	key, certs, err := decodePEM(data)
 	if err == nil && key != nil && len(certs) > 0 && key.PublicKey.Equal(certs[0].PublicKey) &&
 		certs[0].CheckSignatureFrom(c.authority().Cert()) == nil &&
-		c.fits(certs[0]) && !due(certs[0], c.pki.clock.Now(), c.lifetime()) {
+		c.fits(certs[0]) && !due(certs[0], c.pki.clock.Now(), DefaultLifetime) {
 		c.use(certs[0], key, c.authority().state.Load())
 		return nil
 	}
@@ -160,7 +160,7 @@ func (c *Certificate) issue() error {
 		return fmt.Errorf("issue certificate %s: %w", c.id.Name, err)
 	}
 	authority := c.authority().state.Load()
-	der, err := authority.sign(c.id.template(), &key.PublicKey, c.pki.clock.Now(), c.lifetime())
+	der, err := authority.sign(c.id.template(), &key.PublicKey, c.pki.clock.Now(), DefaultLifetime)
 	if err != nil {
 		return err
 	}
@@ -227,13 +227,6 @@ func (c *Certificate) authority() *Authority {
 	default:
 		return c.pki.Server
 	}
-}
-
-func (c *Certificate) lifetime() time.Duration {
-	if c.id.Lifetime > 0 {
-		return c.id.Lifetime
-	}
-	return DefaultLifetime
 }
 
 // fits reports whether leaf matches the current identity.

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// DefaultLifetime is the default lifetime of a leaf.
+// DefaultLifetime is the lifetime of a leaf.
 const DefaultLifetime = 365 * 24 * time.Hour
 
 // Role determines which CA signs an identity, and for which use.
@@ -56,8 +56,6 @@ type Identity struct {
 	CommonName    string
 	Organizations []string
 	Names         Names
-	// Lifetime is the lifetime of the certificate, 0 for DefaultLifetime.
-	Lifetime time.Duration
 }
 
 // ServerNames are the parts from which an API server's names are built.

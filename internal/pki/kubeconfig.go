@@ -2,6 +2,7 @@ package pki
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -111,10 +112,7 @@ func HasOthers(path string) (bool, error) {
 }
 
 func orDefault(s string) string {
-	if s == "" {
-		return "default"
-	}
-	return s
+	return cmp.Or(s, "default")
 }
 
 // KubeconfigFile is a kubeconfig on disk for a client's certificate. It is safe

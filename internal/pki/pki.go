@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,9 +71,7 @@ func Open(cfg Config) (*PKI, error) {
 	if p.clock == nil {
 		p.clock = clock.RealClock{}
 	}
-	if p.log == nil {
-		p.log = slog.Default()
-	}
+	p.log = cmp.Or(p.log, slog.Default())
 	if err := finishReplacing(cfg.Dir); err != nil {
 		return nil, fmt.Errorf("open identities: %w", err)
 	}

@@ -57,11 +57,7 @@ func (p *PKI) replace(files map[string][]byte) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", serviceAccountKey, err)
 	}
-	journal, err := json.Marshal(files)
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.WriteSync(filepath.Join(p.dir, replacingFile), journal, 0o600); err != nil {
+	if err := atomicfile.WriteJSON(filepath.Join(p.dir, replacingFile), files); err != nil {
 		return err
 	}
 	if err := finishReplacing(p.dir); err != nil {

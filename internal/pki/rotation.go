@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -60,8 +61,8 @@ func (r *Rotation) addAuthority(name string, old *authorityState) error {
 	if err != nil {
 		return err
 	}
-	r.Trusted[name+".crt"] = join(old.all, root)
-	r.Signing[name+".crt"], r.Signing[name+".key"] = join(root, crossSigned, old.all), keyPEM
+	r.Trusted[name+".crt"] = slices.Concat(old.all, root)
+	r.Signing[name+".crt"], r.Signing[name+".key"] = slices.Concat(root, crossSigned, old.all), keyPEM
 	return nil
 }
 
@@ -128,11 +129,4 @@ func fingerprint(key *ecdsa.PrivateKey) string {
 		return "" // cannot happen with a valid key
 	}
 	return shortHash(raw)
-}
-
-func join(parts ...[]byte) (all []byte) {
-	for _, p := range parts {
-		all = append(all, p...)
-	}
-	return all
 }

@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"os"
@@ -42,11 +41,7 @@ func (m *Member) readRecord() (r record) {
 
 func (m *Member) writeRecord(r record) error {
 	r.From = m.cfg.Version
-	data, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteSync(m.recordPath(), append(data, '\n'), 0o600)
+	return atomicfile.WriteJSON(m.recordPath(), r)
 }
 
 // maxFailure limits the text of a failure in bytes, so that an answer with it fits into maxLine.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/internal/host/conntrack"
 	"skiff/proxy/service"
 )
@@ -103,10 +104,7 @@ func (c *Cleaner) wakeRun() {
 	if c.next.empty() {
 		return
 	}
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(c.wake)
 }
 
 // Run removes stale entries until ctx is done.

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/internal/network/connlimit"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -63,9 +64,7 @@ func (p *Proxy) Run(ctx context.Context, address string) error {
 		if !said {
 			slog.Warn("cannot serve health checks for load balancers, retrying", "address", address, "err", err)
 		}
-		select {
-		case <-time.After(retryAfter):
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retryAfter) {
 			return nil
 		}
 	}

@@ -3,6 +3,7 @@ package ingress
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -84,11 +85,7 @@ func defaultPort(scheme string) uint16 {
 
 // setForwardedHeaders tells the backend about the client, and removes whatever the client claims about itself.
 func (x *exchange) setForwardedHeaders(header http.Header) {
-	for name := range header {
-		if isReserved(name, x.proxied) {
-			delete(header, name)
-		}
-	}
+	maps.DeleteFunc(header, func(name string, _ []string) bool { return isReserved(name, x.proxied) })
 	client := cmp.Or(x.client, x.peer).String()
 	chain := client
 	if before := x.forwardedFor(); x.proxied && before != "" {

@@ -162,3 +162,9 @@ func (f *fixture) expect(response string, texts ...string) {
 		}
 	}
 }
+
+func (t transports) close() {
+	for _, one := range t {
+		one.CloseIdleConnections()
+	}
+}

@@ -23,6 +23,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/informers"
 	"skiff/internal/protocol/ingressconfig"
 )
@@ -135,7 +136,7 @@ func (p *Proxy) sliceChanged(obj any, nodesChanged chan<- struct{}) {
 		s.serviceChanged(serviceOf(slice))
 	}
 	if slice.Namespace == ingressconfig.Namespace && ingressconfig.IsNodeSlice(slice.Namespace+"/"+slice.Name) {
-		signal(nodesChanged)
+		chans.Notify(nodesChanged)
 	}
 }
 
@@ -147,12 +148,4 @@ func (p *Proxy) isChosen() bool {
 		}
 	}
 	return false
-}
-
-// signal sends a value unless one is pending.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

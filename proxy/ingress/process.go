@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skiff/internal/chans"
 	"skiff/internal/files/atomicfile"
 	"skiff/internal/host/confine"
 )
@@ -243,12 +244,7 @@ func (p *process) isRetired() bool {
 }
 
 func (p *process) hasExited() bool {
-	select {
-	case <-p.exited:
-		return true
-	default:
-		return false
-	}
+	return chans.IsClosed(p.exited)
 }
 
 // exitsWithin waits for the exit, and reports whether it has come.
@@ -283,10 +279,7 @@ func (p *process) removeFiles() error {
 	for _, e := range entries {
 		_ = os.Remove(p.path(e.Name()))
 	}
-	if err := os.Remove(p.dir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return atomicfile.Remove(p.dir)
 }
 
 // output returns the beginning of what the process has written to its standard error, such as a panic.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/informers"
 )
 
@@ -75,7 +76,7 @@ func (s *supervisor) serviceChanged(key serviceKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.changed[key.String()] = true
-	signal(s.servicesChanged)
+	chans.Notify(s.servicesChanged)
 }
 
 func (s *supervisor) takeChanged() map[string]bool {
@@ -91,7 +92,7 @@ func (s *supervisor) run(ctx context.Context) {
 	defer s.background.Wait()
 	defer s.release()
 	secrets, secretsChanged := s.cfg.Secrets(), make(chan struct{}, 1)
-	_, _ = secrets.AddEventHandler(informers.OnKey(func(string) { signal(secretsChanged) })) // fails only after it has stopped
+	_, _ = secrets.AddEventHandler(informers.OnKey(func(string) { chans.Notify(secretsChanged) })) // fails only after it has stopped
 	s.background.Go(func() { secrets.RunWithContext(ctx) })
 	if !cache.WaitFor(ctx, "", secrets.HasSyncedChecker()) {
 		return

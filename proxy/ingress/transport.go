@@ -47,12 +47,6 @@ func (s *server) newTransports() transports {
 	return all
 }
 
-func (t transports) close() {
-	for _, one := range t {
-		one.CloseIdleConnections()
-	}
-}
-
 // send sends a request to an endpoint. It changes the request's URL.
 func (t transports) send(r *http.Request, p ingressconfig.Protocol, to endpoint) (*http.Response, error) {
 	r.URL.Scheme, r.URL.Host = "http", to.address

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/chans"
 )
 
 // link runs the election on one network interface, and answers for the addresses that this node owns.
@@ -55,7 +57,7 @@ func (l *link) set(wanted map[netip.Addr]candidacy, v view) (err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.election.set(time.Now(), wanted, v)
-	signal(l.wake)
+	chans.Notify(l.wake)
 	return err
 }
 
@@ -99,7 +101,7 @@ func (l *link) hear(payload []byte, _ net.HardwareAddr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.election.hear(time.Now(), adv) {
-		signal(l.wake)
+		chans.Notify(l.wake)
 	}
 }
 
@@ -185,12 +187,4 @@ func (l *link) close() {
 		}
 	}
 	l.running.Wait()
-}
-
-// signal wakes the receiver of a channel with a buffer of one.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"skiff/internal/chans"
 	"skiff/internal/host/hostnet"
 )
 
@@ -130,7 +131,7 @@ func subscribe() (*socket, error) {
 
 // notify signals each message of a subscription, until that is closed. Their content does not matter.
 func notify(subscription *socket, changed chan<- struct{}) {
-	for buffer := make([]byte, 1); ; signal(changed) {
+	for buffer := make([]byte, 1); ; chans.Notify(changed) {
 		if _, err := subscription.Read(buffer); err != nil && !errors.Is(err, unix.ENOBUFS) {
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/grant"
 	"skiff/internal/kube/informers"
 	"skiff/internal/kube/nodeutil"
@@ -65,7 +66,7 @@ func (b *Balancer) list(source service.Source) (list []*corev1.Service) {
 func watch[T any](informer cache.SharedIndexInformer, changed chan<- struct{}, matters func(old, now *T) bool) error {
 	handle := func(old, now *T) {
 		if matters(old, now) {
-			signal(changed)
+			chans.Notify(changed)
 		}
 	}
 	_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{

@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"skiff/internal/chans"
 	"skiff/internal/protocol/networkpolicy"
 )
 
@@ -107,10 +108,7 @@ func (c *feedClient) awaitCurrent(ctx context.Context) error {
 	for before := c.attempts; !c.current && !(c.known && c.ended > before); {
 		settled := c.settled
 		c.mu.Unlock()
-		select {
-		case c.hurry <- struct{}{}:
-		default:
-		}
+		chans.Notify(c.hurry)
 		c.pause(ctx, maxBackoff, settled)
 		c.mu.Lock()
 		if ctx.Err() != nil {

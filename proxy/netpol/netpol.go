@@ -22,6 +22,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/rest"
 
+	"skiff/internal/chans"
 	"skiff/internal/protocol/networkpolicy"
 	"skiff/proxy/netpol/classifier"
 )
@@ -108,9 +109,7 @@ func (e *Enforcer) Run(ctx context.Context, list func(context.Context) ([]Sandbo
 	defer e.stop()
 	existing, err := list(ctx)
 	for ; err != nil; existing, err = list(ctx) { // the kubelet reports why the runtime is unavailable
-		select {
-		case <-time.After(retryAfter):
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retryAfter) {
 			return
 		}
 	}

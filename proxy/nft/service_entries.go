@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 
@@ -56,12 +57,8 @@ func (tx *transaction) change(c service.Change) {
 	tx.replaceEntry(c.Frontend, tx.closedEntry(c.Frontend, c.Old), tx.closedEntry(c.Frontend, c.New))
 	tx.replaceEntry(c.Frontend, tx.firewallEntry(c.Frontend, c.Old), tx.firewallEntry(c.Frontend, c.New))
 	old, now := c.Old, c.New
-	if old == nil {
-		old = &service.Backend{}
-	}
-	if now == nil {
-		now = &service.Backend{}
-	}
+	old = cmp.Or(old, &service.Backend{})
+	now = cmp.Or(now, &service.Backend{})
 	tx.changeEndpoints(c.Frontend, 0, old.Endpoints, now.Endpoints)
 	tx.changeEndpoints(c.Frontend, internalIndex, old.Internal, now.Internal)
 	tx.changeHairpin(old.LocalAddrs, now.LocalAddrs)

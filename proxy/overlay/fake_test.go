@@ -110,3 +110,13 @@ func (f *fake) setUp(l Uplink) {
 	f.underlay.Links = slices.DeleteFunc(f.underlay.Links, func(o Uplink) bool { return o.Name == l.Name })
 	f.underlay.Links = append(f.underlay.Links, l)
 }
+
+// Lines formats the state as sorted lines.
+func (s State) Lines() []string {
+	var lines []string
+	for i := range maps.Values(s) {
+		lines = append(lines, i.String())
+	}
+	slices.Sort(lines)
+	return lines
+}

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 )
 
@@ -60,16 +58,6 @@ func NewState(items ...Item) State {
 	return s
 }
 
-// Lines formats the state as sorted lines.
-func (s State) Lines() []string {
-	var lines []string
-	for i := range maps.Values(s) {
-		lines = append(lines, i.String())
-	}
-	slices.Sort(lines)
-	return lines
-}
-
 // MAC is a link-layer address.
 type MAC [6]byte
 
@@ -103,10 +91,7 @@ func (l Link) String() string {
 	if l.Up {
 		state = "up"
 	}
-	address := l.MAC.String()
-	if l.PublicKey != "" {
-		address = l.PublicKey
-	}
+	address := cmp.Or(l.PublicKey, l.MAC.String())
 	return fmt.Sprintf("link %s %s %s address %s mtu %d %s", l.Name, l.Type, l.Fixed, address, l.MTU, state)
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"skiff/internal/texts"
 )
 
 // Mode is the way in which pods on different nodes are connected.
@@ -33,11 +35,7 @@ func ParseMode(name string) (Mode, error) {
 
 // ModeNames returns the names of all modes, separated by commas.
 func ModeNames() string {
-	names := make([]string, len(Modes))
-	for i, m := range Modes {
-		names[i] = string(m)
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(texts.Plain(Modes), ", ")
 }
 
 // overhead returns the number of bytes that a mode adds to each packet. v6 means that the nodes are

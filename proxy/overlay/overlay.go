@@ -1,6 +1,7 @@
 package overlay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,9 +91,7 @@ func New(cfg Config, nodes cache.SharedIndexInformer) (*Overlay, error) {
 	if cfg.Link == "" || len(cfg.Link) > 15 {
 		return nil, fmt.Errorf("overlay: invalid link name %q, expected 1 to 15 bytes", cfg.Link)
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	return &Overlay{
 		cfg: cfg, nodes: nodes, mode: cfg.Mode, wanted: cfg.Mode, known: map[string]Node{}, wake: make(chan struct{}, 1),
 		logLimiter: flowcontrol.NewTokenBucketPassiveRateLimiter(logRate, logBurst),

@@ -3,6 +3,8 @@ package overlay
 import (
 	"fmt"
 	"slices"
+
+	"skiff/internal/chans"
 )
 
 // Mode returns the mode that was set last.
@@ -48,8 +50,5 @@ func (o *Overlay) applyMode() error {
 
 // trigger wakes the loop.
 func (o *Overlay) trigger() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(o.wake)
 }

@@ -21,6 +21,7 @@ import (
 
 	"skiff/internal/files/atomicfile"
 	"skiff/internal/host/hostnet"
+	"skiff/internal/texts"
 )
 
 const (
@@ -272,10 +273,6 @@ func (k *kernelTables) removePeer(p Peer) error {
 // joinPrefixes returns the prefixes as sorted text, because the kernel does not preserve their
 // order.
 func joinPrefixes(list []netip.Prefix) string {
-	texts := make([]string, len(list))
 	list = slices.SortedFunc(slices.Values(list), func(a, b netip.Prefix) int { return a.Addr().Compare(b.Addr()) })
-	for i, p := range list {
-		texts[i] = p.String()
-	}
-	return strings.Join(texts, ",")
+	return texts.Join(list)
 }

@@ -44,7 +44,7 @@ func daemonConfig(c *Config, snapshotter string, restrictOOM bool) *config.Confi
 			"io.containerd.shim.v1.manager":          table{"socket_dir": c.SocketDir},
 			"io.containerd.grpc.v1.cri":              criServer(),
 			"io.containerd.cri.v1.images":            criImages(c, snapshotter),
-			"io.containerd.cri.v1.runtime":           criRuntime(c, snapshotter, restrictOOM),
+			"io.containerd.cri.v1.runtime":           criRuntime(c, restrictOOM),
 			transferURI(transferSkiff):               transferService(snapshotter),
 			"io.containerd.metadata.v1.bolt":         table{"content_sharing_policy": "shared"},
 			"io.containerd.service.v1.tasks-service": table{},
@@ -71,7 +71,7 @@ func criImages(c *Config, snapshotter string) table {
 	}
 }
 
-func criRuntime(c *Config, snapshotter string, restrictOOM bool) table {
+func criRuntime(c *Config, restrictOOM bool) table {
 	runtimes := table{"runc": runcRuntime(c)}
 	for _, r := range c.Runtimes {
 		runtimes[r.Handler] = installedRuntime(c, r)

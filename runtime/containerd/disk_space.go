@@ -11,6 +11,8 @@ import (
 	apievents "github.com/containerd/containerd/api/events"
 	"github.com/containerd/containerd/v2/core/events"
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/files/atomicfile"
 )
 
 // containerd writes the state of a container to a new file when the container ends, and the states of all
@@ -35,10 +37,7 @@ func (l Layout) reservedSpaceFile() string { return filepath.Join(l.Root, "room"
 // freeDiskSpace releases the reserved space.
 func (l Layout) freeDiskSpace() error {
 	l.adjustInodes(reservedInodes)
-	if err := os.Remove(l.reservedSpaceFile()); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return atomicfile.Remove(l.reservedSpaceFile())
 }
 
 // freeSpaceToStop releases some of the reserved space if the disk is full. When there is space again, it is

@@ -11,11 +11,11 @@ import (
 	"github.com/containerd/containerd/v2/core/images/archive"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/platforms"
-	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
+	"skiff/internal/protocol/imageshare"
 	imagestore "skiff/runtime/containerd/images"
 )
 
@@ -112,7 +112,7 @@ func (d *Daemon) isDerived(ctx context.Context, name string, others []images.Ima
 		return false, nil
 	}
 	for _, o := range others {
-		if repositoryOf(o.Name) != repository {
+		if imageshare.Repository(o.Name) != repository {
 			continue
 		}
 		if found, err := d.manifestWith(ctx, o.Target, digest.Digest(dgst)); err != nil || found != nil {
@@ -120,15 +120,6 @@ func (d *Daemon) isDerived(ctx context.Context, name string, others []images.Ima
 		}
 	}
 	return false, nil
-}
-
-// repositoryOf returns the repository of a full name.
-func repositoryOf(name string) string {
-	named, err := reference.ParseNormalizedNamed(name)
-	if err != nil {
-		return ""
-	}
-	return named.Name()
 }
 
 func parsePlatforms(texts []string) ([]ocispec.Platform, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/rmtree"
 )
 
@@ -103,7 +103,7 @@ func (d *Daemon) removeOrphanedNetNS(ctx context.Context, paths []string) error 
 			errs = append(errs, fmt.Errorf("remove an orphaned network namespace: %w", err))
 			continue
 		}
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.Remove(path); err != nil {
 			errs = append(errs, err)
 		}
 	}

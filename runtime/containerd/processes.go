@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/internal/host/process"
 	"skiff/internal/programs"
 )
@@ -104,10 +105,8 @@ func killUntilGone(ctx context.Context, what string, list func() ([]int, error))
 				return fmt.Errorf("kill %s: process %d: %w", what, pid, err)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("kill %s: processes %v do not exit: %w", what, pids, ctx.Err())
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

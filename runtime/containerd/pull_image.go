@@ -14,6 +14,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
+	"skiff/internal/protocol/imageshare"
 	"skiff/runtime/containerd/registry"
 )
 
@@ -43,7 +44,7 @@ func (d *Daemon) PullImage(ctx context.Context, name string, more []string, auth
 	}
 	names := []string{named.String()}
 	for _, n := range img.RepoDigests {
-		if repositoryOf(n) == named.Name() && !slices.Contains(names, n) {
+		if imageshare.Repository(n) == named.Name() && !slices.Contains(names, n) {
 			names = append(names, n)
 		}
 	}

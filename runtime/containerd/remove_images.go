@@ -11,6 +11,7 @@ import (
 	"github.com/distribution/reference"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
+	"skiff/internal/protocol/imageshare"
 	"skiff/runtime/containerd/images"
 )
 
@@ -156,9 +157,9 @@ func removalOf(img *runtimeapi.Image, name string, all []string) removal {
 		})
 	})
 	names := []string{named.String()}
-	if !slices.ContainsFunc(others, func(tag string) bool { return repositoryOf(tag) == named.Name() }) {
+	if !slices.ContainsFunc(others, func(tag string) bool { return imageshare.Repository(tag) == named.Name() }) {
 		for _, dgst := range img.RepoDigests {
-			if repositoryOf(dgst) == named.Name() {
+			if imageshare.Repository(dgst) == named.Name() {
 				names = append(names, dgst)
 			}
 		}

@@ -52,7 +52,7 @@ func TestFindRuntimes(t *testing.T) {
 		t.Errorf("found %+v", found)
 	}
 	c := &Config{Shim: "/shim", Runtimes: found, Layout: Layout{State: "/state"}}
-	runtimes, _ := criRuntime(c, "overlayfs", false)["containerd"].(table)["runtimes"].(table)
+	runtimes, _ := criRuntime(c, false)["containerd"].(table)["runtimes"].(table)
 	crun, runsc := runtimes["crun"].(table), runtimes["runsc"].(table)
 	if crun["runtime_path"] != "/shim" || crun["options"].(table)["BinaryName"] != found[0].Path || crun["options"].(table)["Root"] != "/state/crun" {
 		t.Errorf("crun is configured as %v", crun)

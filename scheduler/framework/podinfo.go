@@ -1,6 +1,7 @@
 package framework
 
 import (
+	"cmp"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -75,12 +76,8 @@ func hostPorts(pod *corev1.Pod) (ports []HostPort) {
 				continue
 			}
 			port := HostPort{IP: p.HostIP, Protocol: p.Protocol, Port: p.HostPort}
-			if port.IP == "" {
-				port.IP = anyIP
-			}
-			if port.Protocol == "" {
-				port.Protocol = corev1.ProtocolTCP
-			}
+			port.IP = cmp.Or(port.IP, anyIP)
+			port.Protocol = cmp.Or(port.Protocol, corev1.ProtocolTCP)
 			ports = append(ports, port)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
+	"skiff/internal/chans"
 	"skiff/scheduler/framework"
 )
 
@@ -329,8 +330,5 @@ func (q *Queue) heapOf(p podState) *podHeap {
 }
 
 func (q *Queue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(q.wake)
 }

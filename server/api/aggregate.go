@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/streaming/pkg/httpstream"
 
+	"skiff/internal/chans"
 	"skiff/server/api/discovery"
 )
 
@@ -138,8 +139,5 @@ func (s *Server) ResourcesChanged() <-chan struct{} { return s.changed }
 // setRoutes replaces the table of served resources.
 func (s *Server) setRoutes(table *routes) {
 	s.metrics.forget(s.routes.Swap(table), table)
-	select {
-	case s.changed <- struct{}{}:
-	default: // the receiver has not seen the previous change yet
-	}
+	chans.Notify(s.changed)
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -136,10 +137,7 @@ func (c *call) finish() {
 	if c.stream != nil {
 		return
 	}
-	code := c.rec.code
-	if code == 0 {
-		code = http.StatusOK
-	}
+	code := cmp.Or(c.rec.code, http.StatusOK)
 	c.auditEnd(code)
 	c.s.metrics.observe(c, code)
 }

@@ -99,10 +99,7 @@ func (c *call) respondCBORList(o output, list registry.List) error {
 
 // respondCBORTable writes a Table.
 func (c *call) respondCBORTable(code int, o output, opts tableOptions, meta metav1.ListMeta, items []stored) error {
-	head := map[string]any{"apiVersion": o.metaType("").APIVersion, "kind": "Table", "metadata": meta}
-	if !opts.noHeaders {
-		head["columnDefinitions"] = c.endpoint.columns()
-	}
+	head := map[string]any{"apiVersion": o.metaType("").APIVersion, "kind": "Table", "metadata": meta, "columnDefinitions": c.endpoint.columns()}
 	return c.respondCBORItems(code, head, "rows", len(items), func(i int) (any, error) { return c.endpoint.row(o, opts, items[i]) })
 }
 

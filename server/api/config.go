@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"log/slog"
@@ -82,23 +83,13 @@ func (c *Config) complete() error {
 	if c.Store == nil {
 		return errors.New("api: Config.Store is required")
 	}
-	if c.MaxReads == 0 {
-		c.MaxReads = 400
-	}
-	if c.MaxWrites == 0 {
-		c.MaxWrites = 200
-	}
-	if c.MaxMemory == 0 {
-		c.MaxMemory = 64 << 20
-	}
-	if c.RequestTimeout == 0 {
-		c.RequestTimeout = time.Minute
-	}
+	c.MaxReads = cmp.Or(c.MaxReads, 400)
+	c.MaxWrites = cmp.Or(c.MaxWrites, 200)
+	c.MaxMemory = cmp.Or(c.MaxMemory, 64<<20)
+	c.RequestTimeout = cmp.Or(c.RequestTimeout, time.Minute)
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	return nil
 }

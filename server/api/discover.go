@@ -3,6 +3,7 @@ package api
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -102,9 +103,7 @@ func (c *call) index() error {
 			paths = append(paths, "/apis/"+v.GroupVersion)
 		}
 	}
-	for path := range c.s.cfg.Paths {
-		paths = append(paths, path)
-	}
+	paths = slices.AppendSeq(paths, maps.Keys(c.s.cfg.Paths))
 	if c.s.cfg.OpenAPI != nil {
 		paths = append(paths, "/openapi/v2", "/openapi/v3")
 	}

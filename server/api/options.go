@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -207,10 +208,5 @@ func (e *endpoint) knowsField(name string) bool {
 		// Cluster-scoped resources support it only if they have no field names of their own.
 		return e.res.Namespaced || e.res.FieldNames == nil
 	}
-	for _, f := range e.res.FieldNames {
-		if f == name {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(e.res.FieldNames, name)
 }

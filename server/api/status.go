@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -23,12 +24,8 @@ func (s *Server) statusOf(err error, where ...any) *metav1.Status {
 	var api apierrors.APIStatus
 	if errors.As(err, &api) {
 		status := api.Status()
-		if status.Status == "" {
-			status.Status = metav1.StatusFailure
-		}
-		if status.Code == 0 {
-			status.Code = http.StatusInternalServerError
-		}
+		status.Status = cmp.Or(status.Status, metav1.StatusFailure)
+		status.Code = cmp.Or(status.Code, http.StatusInternalServerError)
 		return &status
 	}
 	if errors.Is(err, context.Canceled) {

@@ -23,8 +23,7 @@ var defaultColumns = []metav1.TableColumnDefinition{
 
 // tableOptions are the query parameters for Tables.
 type tableOptions struct {
-	noHeaders bool
-	include   metav1.IncludeObjectPolicy
+	include metav1.IncludeObjectPolicy
 }
 
 func (c *call) tableOptions() (tableOptions, error) {
@@ -170,11 +169,9 @@ func (e *endpoint) appendTableHead(dst []byte, o output, opts tableOptions, meta
 	if err != nil {
 		return nil, err
 	}
-	columns := []byte("null")
-	if !opts.noHeaders {
-		if columns, err = json.Marshal(e.columns()); err != nil {
-			return nil, err
-		}
+	columns, err := json.Marshal(e.columns())
+	if err != nil {
+		return nil, err
 	}
 	dst = append(dst, `,"columnDefinitions":`...)
 	dst = append(dst, columns...)

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/managedfields"
+	"k8s.io/utils/ptr"
 
 	"skiff/server/admission"
 	"skiff/server/api/fieldmanager"
@@ -183,8 +184,5 @@ func (t *routes) same(e *endpoint) iter.Seq[*endpoint] {
 
 // storedAs returns the resource that res's objects are stored as.
 func storedAs(res *registry.Resource) schema.GroupResource {
-	if res.StoredAs != nil {
-		return *res.StoredAs
-	}
-	return res.GroupResource()
+	return ptr.Deref(res.StoredAs, res.GroupResource())
 }

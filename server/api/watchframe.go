@@ -106,7 +106,7 @@ func (s *stream) tableFrame(typ watch.EventType, in stored) ([]byte, error) {
 func (s *stream) encodeTable(typ watch.EventType, version string, row metav1.TableRow) ([]byte, error) {
 	t := &metav1.Table{ListMeta: metav1.ListMeta{ResourceVersion: version}, Rows: []metav1.TableRow{row}}
 	t.SetGroupVersionKind(schema.GroupVersionKind{Group: metav1.GroupName, Version: s.o.metaVersion, Kind: "Table"})
-	if !s.headed && !s.table.noHeaders {
+	if !s.headed {
 		t.ColumnDefinitions = s.ep.columns()
 	}
 	s.headed = true

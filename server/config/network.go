@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"skiff/internal/files/datadir"
+	"skiff/internal/texts"
 	"skiff/proxy/overlay"
 )
 
@@ -128,9 +129,5 @@ func rangeError(flag, whose string, had netip.Prefix, all []netip.Prefix) error 
 
 // FormatRanges returns ranges as they are written in a flag.
 func FormatRanges(ps []netip.Prefix) string {
-	s := make([]string, len(ps))
-	for i, p := range ps {
-		s[i] = p.String()
-	}
-	return strings.Join(s, ",")
+	return texts.Join(ps)
 }

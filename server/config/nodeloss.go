@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -29,9 +30,7 @@ type NodeLoss struct {
 
 // validate fills in defaults and returns all mistakes.
 func (n *NodeLoss) validate() (errs []error) {
-	if n.MonitorGrace == 0 {
-		n.MonitorGrace = defaultMonitorGrace
-	}
+	n.MonitorGrace = cmp.Or(n.MonitorGrace, defaultMonitorGrace)
 	if n.MonitorGrace < leastMonitorGrace || n.MonitorGrace > mostMonitorGrace {
 		errs = append(errs, fmt.Errorf("node-monitor-grace-period: %s is not between %s and %s", n.MonitorGrace, leastMonitorGrace, mostMonitorGrace))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
 
 	"skiff/internal/nearest"
 	"skiff/server/registry"
@@ -61,10 +62,7 @@ func hasObjects(r *registry.Resource) bool { return r.Create == nil && r.StoredA
 func meantResource(table []*registry.Resource, name string) string {
 	names := map[string]string{}
 	for _, r := range slices.Backward(table) { // the core group, which comes first, takes precedence
-		stored := r.GroupResource()
-		if r.StoredAs != nil {
-			stored = *r.StoredAs
-		}
+		stored := ptr.Deref(r.StoredAs, r.GroupResource())
 		if r.Create != nil {
 			continue
 		}

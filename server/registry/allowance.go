@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/utils/ptr"
 
 	"skiff/store"
 )
@@ -32,10 +33,7 @@ func (r *Registry) SetAllowances(list []Allowance) { r.allowances = list }
 
 // allowanceOf returns nil if a resource has none.
 func (r *Registry) allowanceOf(res *Resource) *Allowance {
-	resource := res.GroupResource()
-	if res.StoredAs != nil {
-		resource = *res.StoredAs
-	}
+	resource := ptr.Deref(res.StoredAs, res.GroupResource())
 	for i := range r.allowances {
 		if a := &r.allowances[i]; res.Namespaced && (a.Resources == nil || slices.Contains(a.Resources, resource)) {
 			return a

@@ -169,8 +169,7 @@ func (s *Store) createOnce(ctx context.Context, obj Object, h Hooks, dryRun bool
 	}
 	op := store.Op{Key: key, Value: value, Volatile: s.volatile(obj, nil)}
 	revision, err := s.commitThrough(ctx, h, op, obj, nil)
-	var conflict *store.ConflictError
-	if errors.As(err, &conflict) && conflict.Op == 0 {
+	if conflict, ok := errors.AsType[*store.ConflictError](err); ok && conflict.Op == 0 {
 		return WriteResult{}, s.alreadyExists(obj.GetName(), generated, conflict.Current)
 	}
 	if err != nil {

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -80,10 +81,7 @@ func (r *Resource) In(version string) *Resource {
 
 // ListKindName returns the kind of the resource's lists.
 func (r *Resource) ListKindName() string {
-	if r.ListKind != "" {
-		return r.ListKind
-	}
-	return r.Kind + "List"
+	return cmp.Or(r.ListKind, r.Kind+"List")
 }
 
 // In returns the store for the objects of one version: s, unless the version has a Resource of its

@@ -240,9 +240,7 @@ func (s *Store) propagation(obj Object, opts *metav1.DeleteOptions) (finalizer s
 
 // Delete implements Objects.
 func (s *Store) Delete(ctx context.Context, namespace, name string, opts *metav1.DeleteOptions) (runtime.Object, error) {
-	if opts == nil {
-		opts = &metav1.DeleteOptions{}
-	}
+	opts = cmp.Or(opts, &metav1.DeleteOptions{})
 	w, err := s.Remove(ctx, namespace, name, Hooks{}, opts)
 	if err != nil {
 		return nil, err

@@ -99,12 +99,7 @@ func (r *Resource) Serves(verb string) bool {
 	if r.Verbs == nil {
 		return true
 	}
-	for _, v := range r.Verbs {
-		if v == verb {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(r.Verbs, verb)
 }
 
 // ServedVerbs returns the verbs of the main resource for discovery.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
@@ -89,12 +90,7 @@ func (s *Store) reservations(obj Object) []Reservation {
 }
 
 func hasReservation(claims []Reservation, key string) bool {
-	for _, c := range claims {
-		if c.Key == key {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(claims, func(c Reservation) bool { return c.Key == key })
 }
 
 func (s *Store) reservationValue(c Reservation, holder Object) ([]byte, error) {

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,10 +63,7 @@ func (s *Store) Update(ctx context.Context, namespace, name string, change Chang
 }
 
 func (s *Store) updateOnce(ctx context.Context, key, name string, item store.Item, change Change, h Hooks, opts UpdateOptions) (WriteResult, error) {
-	rules := opts.Strategy
-	if rules == nil {
-		rules = &s.res.Strategy
-	}
+	rules := cmp.Or(opts.Strategy, &s.res.Strategy)
 	if item.Revision == 0 {
 		if opts.Strategy != nil || !s.res.Strategy.CreateOnUpdate && !opts.Create {
 			return WriteResult{}, apierrors.NewNotFound(s.gr, name)

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -197,11 +196,7 @@ func readLedger(dir string) (l *ledger, err error) {
 }
 
 func (l *ledger) write(dir string) error {
-	b, err := json.Marshal(l)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteSync(filepath.Join(dir, ledgerName), append(b, '\n'), 0o600)
+	return atomicfile.WriteJSON(filepath.Join(dir, ledgerName), l)
 }
 
 // SupersededIn returns why the server with the store in dir takes no writes, whether it runs or not. It is nil if

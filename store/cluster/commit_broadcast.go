@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"skiff/internal/chans"
 )
 
 // commitBroadcaster decides when to send the commit index to the followers. Raft itself only sends
@@ -25,16 +27,9 @@ func (c *commitBroadcaster) init() {
 	c.commits, c.urgent = make(chan struct{}, 1), make(chan struct{}, 1)
 }
 
-func (c *commitBroadcaster) notify() { wake(c.commits) }
+func (c *commitBroadcaster) notify() { chans.Notify(c.commits) }
 
-func (c *commitBroadcaster) notifyNow() { wake(c.urgent) }
-
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (c *commitBroadcaster) notifyNow() { chans.Notify(c.urgent) }
 
 // wait returns true when it is time for a message, and false when ctx ends.
 func (c *commitBroadcaster) wait(ctx context.Context, committed func() uint64) bool {
@@ -112,10 +107,8 @@ func (s *Store) retryCommitIndex(ctx context.Context, server raft.Server, reques
 		if err != nil || response.Success || response.Term > request.Term {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

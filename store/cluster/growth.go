@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -27,9 +28,7 @@ type change struct {
 func (c *change) add(ops []store.Op, sizeOf func(key string) int) {
 	for i := range ops {
 		op := &ops[i]
-		if c.key == "" {
-			c.key = op.Key
-		}
+		c.key = cmp.Or(c.key, op.Key)
 		if parts := strings.Split(op.Key, "/"); c.namespace == "" && len(parts) == 3 {
 			c.namespace = parts[1]
 		}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -43,7 +45,7 @@ func (s *serverHealth) seen(id raft.ServerID) time.Time {
 }
 
 // wake makes maintainMembership check immediately.
-func (s *serverHealth) wake() { wake(s.wakeup) }
+func (s *serverHealth) wake() { chans.Notify(s.wakeup) }
 
 // reachableCount returns how many other servers answered the last time.
 func (s *serverHealth) reachableCount() int {

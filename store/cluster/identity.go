@@ -56,11 +56,7 @@ func newIdentity(node string) *identity {
 
 // write stores the identity atomically, so that it survives a power cut.
 func (id *identity) write(path string) error {
-	b, err := json.Marshal(id)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteSync(path, append(b, '\n'), 0o600)
+	return atomicfile.WriteJSON(path, id)
 }
 
 // InUseError reports that another process uses a data directory.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"skiff/internal/chans"
 	"skiff/store"
 	"skiff/store/fsm"
 )
@@ -238,10 +239,8 @@ func (s *Store) transferLeadership(ctx context.Context) {
 			return
 		}
 		s.log.Debug("no server can take over from this witness yet", "err", err)
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retryInterval) {
 			return
-		case <-time.After(retryInterval):
 		}
 	}
 }

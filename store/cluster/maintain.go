@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"skiff/internal/chans"
 )
 
 // snapshotTrigger counts the changes since the last snapshot, and signals when the next one is due.
@@ -38,10 +40,7 @@ func (s *snapshotTrigger) add(entries, bytes int, state func() int64) {
 	}
 	s.entries.Store(0)
 	s.bytes.Store(0)
-	select {
-	case s.signal <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.signal)
 }
 
 // applied is called by the state machine after each batch.
@@ -49,7 +48,7 @@ func (s *Store) applied(entries, bytes int) {
 	s.metrics.applied(entries)
 	s.snapshotTrigger.add(entries, bytes, s.fsm.Size)
 	if s.reserve.count(&s.reserve.applied, bytes) {
-		wake(s.reserve.due)
+		chans.Notify(s.reserve.due)
 	}
 	s.raftLog.StageCommitIndex(s.fsm.Applied())
 }
@@ -64,7 +63,7 @@ func (s *Store) takeSnapshots(ctx context.Context) {
 		}
 		// Raft logs the error. The log grows until the next snapshot.
 		_ = s.raft.Snapshot().Error()
-		wake(s.reserve.due)
+		chans.Notify(s.reserve.due)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"skiff/internal/chans"
 	"skiff/internal/files/atomicfile"
 )
 
@@ -60,7 +61,7 @@ func (s *Store) purge(ctx context.Context) error {
 		return err
 	}
 	defer s.keepTrailingLogs(s.cfg.TrailingLogs)
-	defer wake(s.reserve.due)
+	defer chans.Notify(s.reserve.due)
 	snapshot := func() error {
 		if err := s.snapshots.Wipe(); err != nil {
 			return err
@@ -71,9 +72,7 @@ func (s *Store) purge(ctx context.Context) error {
 		return err
 	}
 	for s.raftLog.Retired() { // some entries were not applied yet
-		select {
-		case <-time.After(purgeRetry):
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, purgeRetry) {
 			return ctx.Err()
 		}
 		if err := snapshot(); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"skiff/internal/chans"
 	"skiff/store"
 	"skiff/store/fsm"
 	"skiff/store/prealloc"
@@ -66,7 +67,7 @@ func (s *Store) replenish(entry int) error {
 	switch {
 	case err == nil:
 		s.log.Info("the store's disk works again")
-		wake(s.snapshotTrigger.signal) // earlier versions cannot read a snapshot in a file that was reused
+		chans.Notify(s.snapshotTrigger.signal) // earlier versions cannot read a snapshot in a file that was reused
 	case prealloc.IsFull(err):
 		s.log.Error("the store's disk is full: objects can be changed and deleted, but only few can be added", "err", err)
 	default:

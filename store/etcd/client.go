@@ -27,6 +27,7 @@ import (
 	"google.golang.org/grpc/resolver/manual"
 	"google.golang.org/grpc/status"
 
+	"skiff/internal/chans"
 	"skiff/store/mvcc"
 )
 
@@ -148,7 +149,7 @@ func retry[T any](ctx context.Context, request func(context.Context) (T, error))
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		response, err := request(attempt)
 		cancel()
-		if !isTransient(err) || !sleep(ctx, retryInterval) {
+		if !isTransient(err) || !chans.Sleep(ctx, retryInterval) {
 			return response, err
 		}
 	}
@@ -159,16 +160,6 @@ func retry[T any](ctx context.Context, request func(context.Context) (T, error))
 func isTransient(err error) bool {
 	code := status.Code(err)
 	return code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Canceled || code == codes.Unknown || code == codes.Internal
-}
-
-// sleep reports whether d has passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // The keys below the prefix; see the package's documentation.

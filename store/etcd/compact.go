@@ -9,6 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"skiff/internal/chans"
 )
 
 // compactInterval is upstream's: the history is kept for five to ten minutes.
@@ -27,7 +29,7 @@ func (s *Store) compactRegularly() {
 		s.mu.Lock()
 		revision, position := s.head.Revision, s.position
 		s.mu.Unlock()
-		if !sleep(s.ctx, compactInterval) {
+		if !chans.Sleep(s.ctx, compactInterval) {
 			return
 		}
 		s.state.Compact(revision)

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"skiff/internal/chans"
 	"skiff/store"
 )
 
@@ -21,7 +22,7 @@ func (s *Store) follow() {
 			s.cfg.Logger.Warn("loading the state from etcd again", "reason", err)
 			s.reload()
 		}
-		if !sleep(s.ctx, retryInterval) {
+		if !chans.Sleep(s.ctx, retryInterval) {
 			return
 		}
 	}
@@ -38,7 +39,7 @@ func (s *Store) reload() {
 			return
 		}
 		s.cfg.Logger.Error("cannot load the state from etcd, retrying", "err", err)
-		sleep(s.ctx, delay)
+		chans.Sleep(s.ctx, delay)
 	}
 }
 

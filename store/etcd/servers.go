@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"skiff/internal/chans"
 	"skiff/store"
 	"skiff/store/rpc"
 )
@@ -82,7 +83,7 @@ func (s *Store) tendServers() {
 			return
 		}
 		if vacant {
-			if _, err := s.propose(s.ctx, nil); err != nil && !sleep(s.ctx, retryInterval) {
+			if _, err := s.propose(s.ctx, nil); err != nil && !chans.Sleep(s.ctx, retryInterval) {
 				return
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"skiff/internal/chans"
 	"skiff/store"
 )
 
@@ -121,10 +122,7 @@ func (s *Store) announce(ctx context.Context) error {
 
 // AddressChanged informs the other servers that this one has a new address.
 func (s *Store) AddressChanged() {
-	select {
-	case s.renewNow <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.renewNow)
 }
 
 // hasLeader reports whether the server that the head names still runs.

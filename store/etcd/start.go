@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/status"
 
+	"skiff/internal/chans"
 	"skiff/internal/files/atomicfile"
 	"skiff/store"
 	"skiff/store/fsm"
@@ -90,7 +91,7 @@ func (s *Store) start(ctx context.Context) (err error) {
 		if ctx.Err() == nil {
 			s.cfg.Logger.Warn("cannot reach etcd, retrying", "endpoints", s.cfg.Endpoints, "err", err)
 		}
-		if !sleep(ctx, time.Second) {
+		if !chans.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}
@@ -113,7 +114,7 @@ func (s *Store) register(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := os.Remove(s.cfg.Seed); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.Remove(s.cfg.Seed); err != nil {
 			return err
 		}
 		s.id.Founding, s.id.Joining = false, false

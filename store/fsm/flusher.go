@@ -3,6 +3,8 @@ package fsm
 import (
 	"log/slog"
 	"sync"
+
+	"skiff/internal/chans"
 )
 
 // flusher writes frozen tables to the state file, concurrently with the applier.
@@ -74,10 +76,7 @@ func (f *flusher) begin(pos position) bool {
 }
 
 func (f *flusher) wake() {
-	select {
-	case f.kick <- struct{}{}:
-	default:
-	}
+	chans.Notify(f.kick)
 }
 
 // wait waits until the last table was written, or writing it has failed.

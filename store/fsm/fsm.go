@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -79,12 +80,8 @@ type Result struct {
 // Open opens the state in cfg.Dir. If the state does not exist or cannot be trusted, Open creates
 // an empty one, which raft then restores.
 func Open(cfg Config) (*FSM, error) {
-	if cfg.FlushEntries == 0 {
-		cfg.FlushEntries = defaultFlushEntries
-	}
-	if cfg.FlushBytes == 0 {
-		cfg.FlushBytes = defaultFlushBytes
-	}
+	cfg.FlushEntries = cmp.Or(cfg.FlushEntries, defaultFlushEntries)
+	cfg.FlushBytes = cmp.Or(cfg.FlushBytes, defaultFlushBytes)
 	f := &FSM{cfg: cfg, markPath: filepath.Join(cfg.Dir, markFile)}
 	trusted, err := f.openMark()
 	if err != nil {

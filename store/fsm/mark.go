@@ -70,9 +70,5 @@ func (m *mark) check(path, cluster string) error {
 func (m *mark) trusted(boot string) bool { return m.Clean || m.Boot == boot && boot != "" }
 
 func (m *mark) write(path string) error {
-	b, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteSync(path, append(b, '\n'), 0o600)
+	return atomicfile.WriteJSON(path, m)
 }

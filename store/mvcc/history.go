@@ -208,9 +208,7 @@ func (e *eventLog) signal() {
 func (h *history) compact(revision int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if revision > h.revision {
-		revision = h.revision
-	}
+	revision = min(revision, h.revision)
 	if revision <= h.base {
 		return
 	}

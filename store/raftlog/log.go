@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -64,9 +65,7 @@ type Log struct {
 
 // Open opens the log in opts.Dir, and creates it if it does not exist.
 func Open(opts Options) (*Log, error) {
-	if opts.JournalSize == 0 {
-		opts.JournalSize = DefaultJournalSize
-	}
+	opts.JournalSize = cmp.Or(opts.JournalSize, DefaultJournalSize)
 	if opts.OpenFile == nil {
 		opts.OpenFile = openFile
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"skiff/internal/chans"
 	"skiff/store"
 )
 
@@ -125,12 +126,7 @@ func (c *client) read(conn net.Conn) {
 func (c *client) close() { c.once.Do(func() { close(c.done) }) }
 
 func (c *client) isClosed() bool {
-	select {
-	case <-c.done:
-		return true
-	default:
-		return false
-	}
+	return chans.IsClosed(c.done)
 }
 
 // connect waits for the connection.

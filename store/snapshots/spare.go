@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skiff/internal/files/atomicfile"
 	"skiff/store/prealloc"
 )
 
@@ -136,7 +137,7 @@ func (s *Store) Wipe() error {
 		if name == s.writing {
 			continue
 		}
-		if err := os.Remove(s.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.Remove(s.path(name)); err != nil {
 			return err
 		}
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -117,10 +119,7 @@ var model = porcupine.NondeterministicModel{
 			key := op.Input.(input).key
 			byKey[key] = append(byKey[key], op)
 		}
-		var parts [][]porcupine.Operation
-		for _, ops := range byKey {
-			parts = append(parts, ops)
-		}
+		parts := slices.Collect(maps.Values(byKey))
 		return parts
 	},
 	Init: func() []any { return []any{register{}} },

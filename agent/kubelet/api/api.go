@@ -50,14 +50,13 @@ type Config struct {
 	Pods     *pod.Manager
 	Runtime  cri.Runtime
 	Images   cri.Images
-	// Client is used for token and access reviews if Authenticator or Authorizer is nil.
+	// Client is used for token reviews, and for access reviews if Authorizer is nil.
 	Client kubernetes.Interface
 
-	Certificate   func(*tls.ClientHelloInfo) (*tls.Certificate, error)
-	ClientCAs     func() *x509.CertPool
-	TLS           tlsconfig.Options
-	Authenticator authenticator.Request
-	Authorizer    authorizer.UnconditionalAuthorizer
+	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
+	ClientCAs   func() *x509.CertPool
+	TLS         tlsconfig.Options
+	Authorizer  authorizer.UnconditionalAuthorizer
 	// Cgroups are the cgroups of the pods, nil if the box has none. SandboxImage is the image of the pods'
 	// sandboxes, "" if it is unknown.
 	Cgroups      *cgroup.Manager
@@ -90,13 +89,10 @@ type Server struct {
 
 // New returns a Server.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg, mux: http.NewServeMux(), authn: cfg.Authenticator, authz: cfg.Authorizer}
+	s := &Server{cfg: cfg, mux: http.NewServeMux(), authn: newAuthenticator(cfg.ClientCAs, cfg.Client), authz: cfg.Authorizer}
 	s.stats = &stats.Collector{
 		NodeName: cfg.NodeName, Dir: cfg.DataDir, Runtime: cfg.Runtime, Images: cfg.Images, Cgroups: cfg.Cgroups,
 		SandboxImage: cfg.SandboxImage, Machine: cfg.Machine, Pods: s.sandboxes, Volumes: cfg.VolumeUsage, Files: s.files,
-	}
-	if s.authn == nil {
-		s.authn = newAuthenticator(cfg.ClientCAs, cfg.Client)
 	}
 	if s.authz == nil {
 		s.authz = newReviewer(cfg.Client)

@@ -3,6 +3,8 @@
 package backoff
 
 import (
+	"maps"
+	"strings"
 	"sync"
 	"time"
 )
@@ -80,9 +82,5 @@ func (b *Backoff) Forget(key string) {
 func (b *Backoff) ForgetPrefix(prefix string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for key := range b.entries {
-		if len(key) >= len(prefix) && key[:len(prefix)] == prefix {
-			delete(b.entries, key)
-		}
-	}
+	maps.DeleteFunc(b.entries, func(key string, _ entry) bool { return strings.HasPrefix(key, prefix) })
 }

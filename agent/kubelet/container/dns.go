@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
+	"k8s.io/utils/ptr"
 )
 
 // Limits of resolvers.
@@ -63,10 +64,7 @@ func (n *Node) dns(pod *corev1.Pod) (*runtimeapi.DNSConfig, error) {
 		cfg.Servers = unique(append(cfg.Servers, extra.Nameservers...))
 		cfg.Searches = unique(append(cfg.Searches, extra.Searches...))
 		for _, o := range extra.Options {
-			value := ""
-			if o.Value != nil {
-				value = *o.Value
-			}
+			value := ptr.Deref(o.Value, "")
 			cfg.Options = setOption(cfg.Options, o.Name, value)
 		}
 	}

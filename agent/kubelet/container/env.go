@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/agent/kubelet/fieldpath"
+	"skiff/internal/texts"
 )
 
 // environment holds a container's variables in the order in which they were first set.
@@ -234,7 +234,7 @@ func (n *Node) field(pod *corev1.Pod, path string, podIPs []string) (string, err
 	case "status.hostIP", "spec.host":
 		return n.IPs()[0].String(), nil
 	case "status.hostIPs":
-		return joinIPs(n.IPs()), nil
+		return texts.Join(n.IPs()), nil
 	case "status.podIP":
 		if len(podIPs) == 0 {
 			return "", nil
@@ -244,12 +244,4 @@ func (n *Node) field(pod *corev1.Pod, path string, podIPs []string) (string, err
 		return strings.Join(podIPs, ","), nil
 	}
 	return fieldpath.Metadata(pod, path)
-}
-
-func joinIPs(ips []netip.Addr) string {
-	words := make([]string, len(ips))
-	for i, ip := range ips {
-		words[i] = ip.String()
-	}
-	return strings.Join(words, ",")
 }

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"skiff/internal/files/atomicfile"
 )
 
 // logLink returns the path of the link to a container's log. Its name tells log collectors which
@@ -27,7 +29,7 @@ func (n *Node) LinkLog(pod *corev1.Pod, container, id, path string) error {
 		return fmt.Errorf("link log: %w", err)
 	}
 	link := n.logLink(pod, container, id)
-	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.Remove(link); err != nil {
 		return fmt.Errorf("link log: %w", err)
 	}
 	return os.Symlink(target, link)
@@ -38,7 +40,7 @@ func (n *Node) UnlinkLog(pod *corev1.Pod, container, id string) error {
 	if n.LogLinkDir == "" {
 		return nil
 	}
-	if err := os.Remove(n.logLink(pod, container, id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.Remove(n.logLink(pod, container, id)); err != nil {
 		return fmt.Errorf("remove link to log: %w", err)
 	}
 	return nil

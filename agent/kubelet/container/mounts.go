@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/rand"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
+	"k8s.io/utils/ptr"
 )
 
 // mounts returns the mounts for the container's devices, and those of its volumes, hosts file and termination
@@ -96,10 +97,7 @@ func fullName(img *runtimeapi.Image) string {
 // RecursiveReadOnly reports whether a mount is read-only including all submounts. It returns an
 // error if the mount requires this but does not allow it, or if the runtime does not support it.
 func RecursiveReadOnly(vm *corev1.VolumeMount, f Features) (bool, error) {
-	mode := corev1.RecursiveReadOnlyDisabled
-	if vm.RecursiveReadOnly != nil {
-		mode = *vm.RecursiveReadOnly
-	}
+	mode := ptr.Deref(vm.RecursiveReadOnly, corev1.RecursiveReadOnlyDisabled)
 	switch {
 	case mode == corev1.RecursiveReadOnlyDisabled:
 		return false, nil

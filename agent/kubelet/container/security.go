@@ -13,15 +13,15 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 	"k8s.io/utils/ptr"
+
+	"skiff/internal/texts"
 )
 
 // effectiveSecurityContext returns a container's security context. Unset fields are taken from the
 // pod's.
 func effectiveSecurityContext(pod *corev1.Pod, c *corev1.Container) corev1.SecurityContext {
 	var sc corev1.SecurityContext
-	if c.SecurityContext != nil {
-		sc = *c.SecurityContext
-	}
+	sc = ptr.Deref(c.SecurityContext, sc)
 	p := pod.Spec.SecurityContext
 	if p == nil {
 		return sc
@@ -87,7 +87,7 @@ func (n *Node) security(pod *corev1.Pod, c *corev1.Container, uid *int64, userna
 		NamespaceOptions: namespaces(pod),
 		NoNewPrivs:       !ptr.Deref(sc.AllowPrivilegeEscalation, true),
 		SelinuxOptions:   selinux(sc.SELinuxOptions),
-		Apparmor:         apparmor(sc.AppArmorProfile, pod, c),
+		Apparmor:         apparmor(sc.AppArmorProfile),
 		RunAsUser:        int64Value(sc.RunAsUser),
 		RunAsGroup:       int64Value(sc.RunAsGroup),
 	}
@@ -164,7 +164,7 @@ func (n *Node) seccomp(p *corev1.SeccompProfile) (*runtimeapi.SecurityProfile, e
 }
 
 // apparmor returns the AppArmor profile, nil if none is specified.
-func apparmor(p *corev1.AppArmorProfile, pod *corev1.Pod, c *corev1.Container) *runtimeapi.SecurityProfile {
+func apparmor(p *corev1.AppArmorProfile) *runtimeapi.SecurityProfile {
 	if p == nil {
 		return nil
 	}
@@ -218,11 +218,7 @@ func int64Value(v *int64) *runtimeapi.Int64Value {
 }
 
 func words[T ~string](in []T) []string {
-	out := make([]string, len(in))
-	for i, w := range in {
-		out[i] = string(w)
-	}
-	return out
+	return texts.Plain(in)
 }
 
 var readonlyPaths = []string{"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"}

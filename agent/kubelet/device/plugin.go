@@ -22,6 +22,7 @@ import (
 	pluginapi "k8s.io/kubelet/pkg/apis/deviceplugin/v1beta1"
 
 	"skiff/agent/kubelet/pluginwatcher"
+	"skiff/internal/files/atomicfile"
 )
 
 const (
@@ -307,7 +308,7 @@ func removeSockets(dir string) error {
 		if e.Type() != fs.ModeSocket {
 			continue
 		}
-		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.Remove(filepath.Join(dir, e.Name())); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	healthpb "k8s.io/kubelet/pkg/apis/dra-health/v1"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -121,10 +123,7 @@ func (m *Manager) receiveReports(ctx context.Context, p *plugin, received chan<-
 		m.mu.Lock()
 		fn()
 		m.mu.Unlock()
-		select {
-		case received <- struct{}{}:
-		default:
-		}
+		chans.Notify(received)
 	}
 	for {
 		err := p.watchResources(ctx, func(devices []*healthpb.DeviceHealth) {
@@ -136,7 +135,7 @@ func (m *Manager) receiveReports(ctx context.Context, p *plugin, received chan<-
 			})
 		})
 		change(func() { p.reports = reports{} })
-		if status.Code(err) == codes.Unimplemented || !sleep(ctx, healthRetry) {
+		if status.Code(err) == codes.Unimplemented || !chans.Sleep(ctx, healthRetry) {
 			return
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	resourcev1 "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -44,7 +46,7 @@ func (m *Manager) syncDriver(name string) {
 func (m *Manager) wipe(ctx context.Context, name string) {
 	selector := fields.Set{resourcev1.ResourceSliceSelectorNodeName: m.cfg.NodeName, resourcev1.ResourceSliceSelectorDriver: name}
 	for delay, retry := wipeDelay, time.Second; ; delay, retry = retry, min(2*retry, maxWipeRetry) {
-		if !sleep(ctx, delay) {
+		if !chans.Sleep(ctx, delay) {
 			return
 		}
 		request, cancel := context.WithTimeout(ctx, apiTimeout)
@@ -62,15 +64,5 @@ func (m *Manager) wipe(ctx context.Context, name string) {
 	if ctx.Err() == nil {
 		m.drivers[name].wiped = true
 		m.syncDriver(name)
-	}
-}
-
-// sleep reports whether the time has passed before ctx was canceled.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -1,6 +1,7 @@
 package image
 
 import (
+	"maps"
 	"strings"
 	"sync"
 )
@@ -29,9 +30,5 @@ func (f *failures) get(key string) string {
 func (f *failures) forget(prefix string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for key := range f.text {
-		if strings.HasPrefix(key, prefix) {
-			delete(f.text, key)
-		}
-	}
+	maps.DeleteFunc(f.text, func(key string, _ string) bool { return strings.HasPrefix(key, prefix) })
 }

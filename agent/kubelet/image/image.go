@@ -3,6 +3,7 @@
 package image
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,9 +71,7 @@ func New(images cri.Images, events record.EventRecorder, cfg Config) *Manager {
 		backoff: backoff.New(10*time.Second, 5*time.Minute),
 		verify:  cfg.Verification, providers: cfg.Providers, peers: cfg.Peers, log: cfg.Log,
 	}
-	if m.log == nil {
-		m.log = slog.New(slog.DiscardHandler)
-	}
+	m.log = cmp.Or(m.log, slog.New(slog.DiscardHandler))
 	if m.peers == nil {
 		m.peers = &imageshare.Client{}
 	}

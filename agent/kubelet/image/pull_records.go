@@ -88,11 +88,7 @@ func (p *pullRecords) save() error {
 	if p.path == "" {
 		return nil
 	}
-	text, err := json.Marshal(p.state)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteSync(p.path, text, 0o600)
+	return atomicfile.WriteJSON(p.path, p.state)
 }
 
 // recordIntent records that a pull has started.

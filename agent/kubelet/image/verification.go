@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/distribution/reference"
+
+	"skiff/internal/texts"
 )
 
 // Policy determines for which images on the node a pod needs credentials. The names and the default
@@ -36,11 +38,7 @@ type Verification struct {
 
 // PolicyNames returns the names of all policies for messages.
 func PolicyNames() string {
-	names := make([]string, len(policies))
-	for i, p := range policies {
-		names[i] = string(p)
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(texts.Plain(policies), ", ")
 }
 
 // ValidatePolicy returns an error if the policy is unknown.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skiff/agent/kubelet/localvolume/copytree"
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/protocol/volumeapi"
 )
 
@@ -90,7 +91,7 @@ func (m *Manager) abandon(p place, c *clone) {
 		return
 	}
 	delete(m.clones, path)
-	if err := errors.Join(erase(c.temp), removeFile(p.recordFile())); err != nil {
+	if err := errors.Join(erase(c.temp), atomicfile.Remove(p.recordFile())); err != nil {
 		m.cfg.Log.Warn("cannot remove an incomplete copy of a volume", "path", c.temp, "err", err)
 	}
 }

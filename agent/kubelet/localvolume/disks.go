@@ -1,7 +1,6 @@
 package localvolume
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -101,14 +100,10 @@ func (d *disks) use(dir directory, node string) error {
 	} else if !d.has(dir) {
 		d.Others = append(d.Others, dir)
 	}
-	data, err := json.Marshal(d)
-	if err != nil {
+	if err := atomicfile.WriteJSON(filepath.Join(d.dataDir, disksFile), d); err != nil {
 		return err
 	}
-	if err := atomicfile.WriteSync(filepath.Join(d.dataDir, disksFile), data, 0o600); err != nil {
-		return err
-	}
-	return removeFile(d.main().join(formerDisksFile))
+	return atomicfile.Remove(d.main().join(formerDisksFile))
 }
 
 // CheckMounted returns an error, with a line for each, if directories for volumes cannot be used because

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skiff/agent/kubelet/localvolume/projectquota"
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/rmtree"
 	"skiff/internal/host/mounts"
 )
@@ -49,7 +50,7 @@ func (p place) condemn(from string) error {
 	if p.exists() { // somebody has copied it by hand
 		return nil
 	}
-	return errors.Join(removeFile(p.stampFile()), removeFile(p.recordFile()))
+	return errors.Join(atomicfile.Remove(p.stampFile()), atomicfile.Remove(p.recordFile()))
 }
 
 // eraseAll erases the directories with a prefix.
@@ -90,7 +91,7 @@ func EraseAll(dataDir string) error {
 		return err
 	}
 	// Without this file first, a directory without its mark would look like a missing disk.
-	err = errors.Join(removeFile(filepath.Join(dataDir, disksFile)), removeFile(d.main().join(formerDisksFile)))
+	err = errors.Join(atomicfile.Remove(filepath.Join(dataDir, disksFile)), atomicfile.Remove(d.main().join(formerDisksFile)))
 	for _, dir := range dirs {
 		err = errors.Join(err, dir.unmark())
 	}
@@ -122,9 +123,9 @@ func (d directory) unmark() (err error) {
 	for _, sub := range []string{recordsDir, trashDir} {
 		files, _ := filepath.Glob(d.join(sub, "*.json*")) // the pattern is valid
 		for _, file := range append(files, d.join(sub, clockFile)) {
-			err = errors.Join(err, removeFile(file))
+			err = errors.Join(err, atomicfile.Remove(file))
 		}
 		_ = unix.Rmdir(d.join(sub)) // it stays if it has other files
 	}
-	return errors.Join(err, removeFile(d.join(markFile)))
+	return errors.Join(err, atomicfile.Remove(d.join(markFile)))
 }

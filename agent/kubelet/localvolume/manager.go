@@ -1,6 +1,7 @@
 package localvolume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,9 +80,7 @@ type Manager struct {
 
 // New returns a Manager. Its trash is only emptied while Run runs.
 func New(cfg Config) *Manager {
-	if cfg.KeepDeleted == 0 {
-		cfg.KeepDeleted = DefaultKeepDeleted
-	}
+	cfg.KeepDeleted = cmp.Or(cfg.KeepDeleted, DefaultKeepDeleted)
 	m := &Manager{
 		cfg: cfg, wake: make(chan struct{}, 1), swept: make(chan struct{}),
 		clones: map[string]*clone{}, ticked: map[directory]time.Time{}, refusals: map[string]refusal{},

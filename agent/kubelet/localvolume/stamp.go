@@ -1,7 +1,6 @@
 package localvolume
 
 import (
-	"encoding/json"
 	"os"
 	"slices"
 	"time"
@@ -61,11 +60,7 @@ func (p place) entry() entry {
 }
 
 func (e *entry) save() error {
-	data, err := json.Marshal(e.stamp)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteSync(e.stampFile(), data, 0o600)
+	return atomicfile.WriteJSON(e.stampFile(), e.stamp)
 }
 
 // setUsage counts the record as well, which a tenant can make large.
@@ -102,11 +97,7 @@ func (m *Manager) clock(d directory) (reading time.Duration) {
 
 // tick writes the reading of a trash's clock, which runs from now on. The caller holds m.mu.
 func (m *Manager) tick(d directory) error {
-	data, err := json.Marshal(m.clock(d))
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.WriteSync(d.join(trashDir, clockFile), data, 0o600); err != nil {
+	if err := atomicfile.WriteJSON(d.join(trashDir, clockFile), m.clock(d)); err != nil {
 		return err
 	}
 	m.ticked[d] = time.Now()

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/internal/files/diskusage"
 )
 
@@ -54,10 +55,7 @@ func (m *Manager) stopClocks() {
 }
 
 func (m *Manager) wakeSweep() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(m.wake)
 }
 
 // awaitSweep starts a sweep and waits a moment for it, so that most requests see their whole effect.

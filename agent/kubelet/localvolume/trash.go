@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/protocol/volumeapi"
 )
 
@@ -32,7 +33,7 @@ func (m *Manager) Delete(ctx context.Context, d volumeapi.Deletion) error {
 			return fmt.Errorf("the trash has another copy of the volume: move %s elsewhere, or purge it", p.trashed())
 		}
 		m.cfg.Log.Info("moving a volume to the trash", "path", p.trashed())
-		if err := removeFile(p.stampFile()); err != nil { // of a volume that somebody has taken out by hand
+		if err := atomicfile.Remove(p.stampFile()); err != nil { // of a volume that somebody has taken out by hand
 			return err
 		}
 		return move(p.live(), p.trashed())
@@ -87,7 +88,7 @@ func (m *Manager) takeOutOfTrash(p place) error {
 	}
 	delete(m.unstamped, p)
 	m.cfg.Log.Info("taking a volume out of the trash", "path", p.live())
-	return errors.Join(move(p.trashed(), p.live()), removeFile(p.stampFile()))
+	return errors.Join(move(p.trashed(), p.live()), atomicfile.Remove(p.stampFile()))
 }
 
 // Purge erases a volume that is in the trash. It succeeds if the volume does not exist. A large one may take

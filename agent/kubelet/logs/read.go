@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/internal/files/podfile"
 	"skiff/internal/host/userlimit"
 
@@ -278,10 +279,7 @@ func (f *follower) run(ctx context.Context) error {
 		case <-idle.C:
 			if f.running != nil && !f.running() {
 				closing = true
-				select {
-				case <-time.After(settle):
-				case <-ctx.Done():
-				}
+				chans.Sleep(ctx, settle)
 			}
 		}
 	}

@@ -18,6 +18,8 @@ import (
 	"golang.org/x/time/rate"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
+	"skiff/internal/chans"
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/podfile"
 )
 
@@ -107,10 +109,8 @@ func (r *Rotator) follow(ctx context.Context) {
 		if err != nil {
 			return // closed
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, writePause) {
 			return
-		case <-time.After(writePause):
 		}
 		for _, l := range grown {
 			r.check(ctx, l)
@@ -153,7 +153,7 @@ func (r *Rotator) rotate(ctx context.Context, l logFile) error {
 	old := rotatedFiles(l.path)
 	for len(old) > max(r.cfg.MaxFiles-2, 0) {
 		// A concurrent compression may have renamed the file.
-		if err := os.Remove(old[0]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.Remove(old[0]); err != nil {
 			return err
 		}
 		old = old[1:]

@@ -6,6 +6,8 @@ package objects
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
@@ -104,10 +106,7 @@ func (i *index) untrack(uid types.UID) (removed []ref) {
 // changed notifies the pods that refer to r.
 func (i *index) changed(r ref) {
 	i.mu.Lock()
-	var pods []types.UID
-	for uid := range i.byRef[r] {
-		pods = append(pods, uid)
-	}
+	pods := slices.Collect(maps.Keys(i.byRef[r]))
 	notify := i.notify
 	i.mu.Unlock()
 	if len(pods) > 0 && notify != nil {

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/chans"
 	"skiff/internal/host/memory"
 )
 
@@ -197,10 +198,7 @@ func (w *Watched) follow(ctx context.Context, r ref, e *entry) {
 		if err == nil && time.Since(began) > 10*time.Second {
 			delay = time.Second // the watch ended normally
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(delay):
-		}
+		chans.Sleep(ctx, delay)
 	}
 }
 

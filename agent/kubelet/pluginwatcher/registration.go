@@ -8,6 +8,8 @@ import (
 	"time"
 
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -48,10 +50,8 @@ func (r *registration) run(watch, ctx context.Context) {
 		if failures == silentRetries || delay == maxRetry {
 			r.w.Log.Warn("cannot register plugin, retrying", "socket", r.path, "err", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, delay) {
 			return
-		case <-time.After(delay):
 		}
 		delay = min(2*delay, maxRetry)
 	}

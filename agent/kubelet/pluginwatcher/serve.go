@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/network/connlimit"
 )
 
@@ -48,7 +49,7 @@ func Serve(ctx context.Context, socket string, register func(*grpc.Server)) erro
 
 // listenSocket creates a socket, whose path may exceed the kernel's limit.
 func listenSocket(ctx context.Context, socket string) (net.Listener, error) {
-	if err := os.Remove(socket); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.Remove(socket); err != nil {
 		return nil, fmt.Errorf("replace socket: %w", err)
 	}
 	path := socket

@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"cmp"
 	"encoding/json"
 	"iter"
 	"slices"
@@ -117,10 +118,7 @@ func (w *worker) allocate() {
 
 // specified returns the pod as allocate last got it.
 func (w *worker) specified() *corev1.Pod {
-	if w.desired != nil {
-		return w.desired
-	}
-	return w.allocatedPod
+	return cmp.Or(w.desired, w.allocatedPod)
 }
 
 // allocatedTotal returns the allocated resources of the whole pod.

@@ -132,7 +132,7 @@ func (w *worker) instanceStatus(c *corev1.Container, inst *instance, before *cor
 	case inst.State == stateExited:
 		// The runtime sets the reason: Completed, Error or OOMKilled.
 		s.State.Terminated = &corev1.ContainerStateTerminated{
-			ExitCode: inst.ExitCode, Reason: inst.Reason, Message: w.terminationMessage(c, inst),
+			ExitCode: inst.ExitCode, Reason: inst.Reason, Message: w.terminationMessage(inst),
 			StartedAt: timeOf(inst.StartedAt), FinishedAt: timeOf(inst.FinishedAt), ContainerID: s.ContainerID,
 		}
 	case inst.State == stateUnknown && before != nil && before.State.Running != nil:

@@ -3,7 +3,9 @@ package pod
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -125,7 +127,7 @@ func NewManager(cfg Config) *Manager {
 		setupBackoff:    backoff.New(500*time.Millisecond, 2*time.Minute),
 		teardownBackoff: backoff.New(teardownRetry, maxTeardownRetry),
 	}
-	m.probes = probe.New(probe.Config{Exec: executor{cfg.Runtime}, Events: cfg.Events, Log: cfg.Log, Changed: func(uid types.UID) { m.notify(uid, nil) }})
+	m.probes = probe.New(probe.Config{Exec: executor{cfg.Runtime}, Events: cfg.Events, Changed: func(uid types.UID) { m.notify(uid, nil) }})
 	cfg.Objects.OnChange(func(pods []types.UID) {
 		for _, uid := range pods {
 			m.ConfigChanged(uid)
@@ -164,10 +166,7 @@ func (m *Manager) RenewTokens() {
 func (m *Manager) shutdown() {
 	m.mu.Lock()
 	m.closed = true
-	workers := make([]*worker, 0, len(m.workers))
-	for _, w := range m.workers {
-		workers = append(workers, w)
-	}
+	workers := slices.Collect(maps.Values(m.workers))
 	m.mu.Unlock()
 	for _, w := range workers {
 		w.timer.Stop()
@@ -268,10 +267,7 @@ func (m *Manager) RetryVolumes() {
 // eachWorker calls fn with every worker.
 func (m *Manager) eachWorker(fn func(*worker)) {
 	m.mu.Lock()
-	workers := make([]*worker, 0, len(m.workers))
-	for _, w := range m.workers {
-		workers = append(workers, w)
-	}
+	workers := slices.Collect(maps.Values(m.workers))
 	m.mu.Unlock()
 	for _, w := range workers {
 		fn(w)

@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"cmp"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -31,9 +32,7 @@ func (w *worker) setPhase(s *corev1.PodStatus, old *corev1.PodStatus) {
 	busy := ends && (!w.idle() || w.termination == nil && (w.restartingAll() || w.restartingForChange()))
 	if w.phaseWithheld = ends && !busy && w.holdsClaims(); busy || w.phaseWithheld {
 		s.Phase, s.Reason, s.Message = old.Phase, old.Reason, old.Message
-		if s.Phase == "" {
-			s.Phase = corev1.PodPending
-		}
+		s.Phase = cmp.Or(s.Phase, corev1.PodPending)
 		return
 	}
 	if s.Phase == old.Phase && s.Reason == "" && s.Message == "" {

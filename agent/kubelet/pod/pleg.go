@@ -10,6 +10,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/chans"
 	"skiff/internal/files/datadir"
 )
 
@@ -48,10 +49,7 @@ func (m *Manager) subscribe(ctx context.Context) {
 		if time.Since(began) > time.Minute {
 			delay = time.Second
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(delay):
-		}
+		chans.Sleep(ctx, delay)
 	}
 }
 
@@ -184,10 +182,8 @@ func (m *Manager) removeOrphans(left []types.UID) {
 		if len(left) == 0 {
 			return
 		}
-		select {
-		case <-m.ctx.Done():
+		if !chans.Sleep(m.ctx, teardownRetry) {
 			return
-		case <-time.After(teardownRetry):
 		}
 	}
 }

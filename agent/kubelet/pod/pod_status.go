@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/order"
 )
 
 // updateStatus computes the pod's status from the state of its containers.
@@ -88,14 +89,7 @@ func (w *worker) setAddresses(s *corev1.PodStatus, old *corev1.PodStatus) {
 	slices.SortStableFunc(ips, func(a, b string) int {
 		// The family of the node's primary address comes first.
 		want := nodeIPs[0].Is6()
-		x, y := strings.Contains(a, ":") == want, strings.Contains(b, ":") == want
-		switch {
-		case x == y:
-			return 0
-		case x:
-			return -1
-		}
-		return 1
+		return order.TrueFirst(strings.Contains(a, ":") == want, strings.Contains(b, ":") == want)
 	})
 	s.PodIP = ips[0]
 	for _, ip := range ips {

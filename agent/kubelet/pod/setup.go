@@ -96,8 +96,7 @@ func (w *worker) endSetup(good time.Duration, err error) {
 // atLimit returns the message of a volume that the node cannot have, because it has too many already.
 func atLimit(err error) (message string, ok bool) {
 	for _, one := range split(err) {
-		var mount *volume.MountError
-		if errors.As(one, &mount) && mount.AtLimit {
+		if mount, ok := errors.AsType[*volume.MountError](one); ok && mount.AtLimit {
 			return mount.Message, true
 		}
 	}

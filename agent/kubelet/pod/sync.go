@@ -9,6 +9,7 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/probe"
+	"skiff/internal/texts"
 )
 
 // termination describes why a pod is being terminated.
@@ -176,11 +177,7 @@ func (w *worker) probeIP() string {
 func (w *worker) podIPs() []string {
 	if container.HostNetwork(w.pod) {
 		nodeIPs := w.m.nodeIP()
-		out := make([]string, len(nodeIPs))
-		for i, ip := range nodeIPs {
-			out[i] = ip.String()
-		}
-		return out
+		return texts.Of(nodeIPs)
 	}
 	return w.runtime.ips()
 }

@@ -14,6 +14,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/budget"
+	"skiff/internal/chans"
 )
 
 // teardownRetry is the delay after a failed teardown. It doubles with each further failure.
@@ -159,10 +160,8 @@ func (m *Manager) removeCgroup(ctx context.Context, uid types.UID) error {
 		if err = m.cfg.Cgroups.RemovePod(uid); err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, delay) {
 			return ctx.Err()
-		case <-time.After(delay):
 		}
 	}
 	return err

@@ -1,6 +1,8 @@
 package pod
 
 import (
+	"maps"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/kubelet/container"
@@ -18,7 +20,7 @@ const (
 // terminationMessage returns a dead container's termination message. This is the content of its
 // message file, or the end of its log if the container failed and its policy is
 // FallbackToLogsOnError.
-func (w *worker) terminationMessage(c *corev1.Container, inst *instance) string {
+func (w *worker) terminationMessage(inst *instance) string {
 	if text, ok := w.terminationMessages[inst.Id]; ok {
 		return text
 	}
@@ -51,16 +53,12 @@ func (w *worker) readTerminationMessages() {
 	for i := range w.runtime.containers {
 		inst := &w.runtime.containers[i]
 		if c := w.spec(inst.Metadata.GetName()); c != nil && inst.State == stateExited {
-			w.terminationMessage(c, inst)
+			w.terminationMessage(inst)
 		}
 	}
 }
 
 // trimMessages removes the cached messages of containers that no longer exist.
 func (w *worker) trimMessages() {
-	for id := range w.terminationMessages {
-		if w.runtime.instance(id) == nil {
-			delete(w.terminationMessages, id)
-		}
-	}
+	maps.DeleteFunc(w.terminationMessages, func(id string, _ string) bool { return w.runtime.instance(id) == nil })
 }

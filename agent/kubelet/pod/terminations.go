@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"cmp"
 	"strconv"
 	"sync"
 
@@ -51,10 +52,7 @@ func (t *terminations) addAll(kind string, old, now []corev1.ContainerStatus) {
 // lastEnd returns how a container ended last, nil if it never did. One that was restarted at once has only been running or
 // waiting in all statuses.
 func lastEnd(s *corev1.ContainerStatus) *corev1.ContainerStateTerminated {
-	if s.State.Terminated != nil {
-		return s.State.Terminated
-	}
-	return s.LastTerminationState.Terminated
+	return cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
 }
 
 // hasEnd reports whether the statuses already have an end of a container.

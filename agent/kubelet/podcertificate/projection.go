@@ -66,8 +66,7 @@ func (p *projection) run(ctx context.Context) {
 	for {
 		cert, err := p.obtain(ctx)
 		stopWarnings()
-		var refused *refusal
-		if errors.As(err, &refused) {
+		if refused, ok := errors.AsType[*refusal](err); ok {
 			p.m.cfg.Warn(p.pod, refused.Type, refused.event())
 			p.set(Credentials{}, err)
 		}

@@ -13,14 +13,12 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"k8s.io/utils/ptr"
 )
 
 // grpcHealth checks a server with the gRPC health checking protocol.
 func grpcHealth(ctx context.Context, a attempt, timeout time.Duration) (Result, string) {
-	service := ""
-	if a.spec.GRPC.Service != nil {
-		service = *a.spec.GRPC.Service
-	}
+	service := ptr.Deref(a.spec.GRPC.Service, "")
 	addr := net.JoinHostPort(a.podIP, strconv.Itoa(int(a.spec.GRPC.Port)))
 	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithUserAgent(userAgent), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(),
 		grpc.WithMaxHeaderListSize(maxHeader), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxOutput)))

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -154,13 +155,8 @@ func request(ctx context.Context, a attempt) (*http.Request, error) {
 		u = &url.URL{Path: h.Path}
 	}
 	u.Scheme = strings.ToLower(string(h.Scheme))
-	if u.Scheme == "" {
-		u.Scheme = "http"
-	}
-	host := h.Host
-	if host == "" {
-		host = a.podIP
-	}
+	u.Scheme = cmp.Or(u.Scheme, "http")
+	host := cmp.Or(h.Host, a.podIP)
 	u.Host = net.JoinHostPort(host, strconv.Itoa(port))
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
@@ -195,10 +191,7 @@ func tcp(ctx context.Context, a attempt) (Result, string) {
 	if err != nil {
 		return Unknown, err.Error()
 	}
-	host := a.spec.TCPSocket.Host
-	if host == "" {
-		host = a.podIP
-	}
+	host := cmp.Or(a.spec.TCPSocket.Host, a.podIP)
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 	if err != nil {

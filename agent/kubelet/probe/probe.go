@@ -7,7 +7,6 @@ package probe
 
 import (
 	"context"
-	"log/slog"
 	"sync"
 	"time"
 
@@ -53,7 +52,6 @@ type Config struct {
 	Events record.EventRecorder
 	// Changed is called with the pod's UID when one of its results has changed. It must not block.
 	Changed func(uid types.UID)
-	Log     *slog.Logger
 }
 
 // Manager runs probes. It is safe for concurrent use.

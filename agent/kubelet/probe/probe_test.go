@@ -3,7 +3,6 @@ package probe
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -60,7 +59,7 @@ func TestHTTP(t *testing.T) {
 	defer tlsServer.Close()
 	port := portFrom(t, srv.Listener.Addr().String())
 	events := record.NewFakeRecorder(10)
-	m := New(Config{Events: events, Log: slog.New(slog.DiscardHandler)})
+	m := New(Config{Events: events})
 	for _, c := range []struct {
 		path string
 		want Result
@@ -165,7 +164,7 @@ func TestGRPCLimitsAnswers(t *testing.T) {
 	grpc_health_v1.RegisterHealthServer(srv, longAnswers{})
 	go func() { _ = srv.Serve(l) }()
 	defer srv.Stop()
-	m := New(Config{Log: slog.New(slog.DiscardHandler)})
+	m := New(Config{})
 	for _, service := range []string{"error", "answer"} {
 		a := attemptOf(0, corev1.Probe{ProbeHandler: corev1.ProbeHandler{GRPC: &corev1.GRPCAction{
 			Port: int32(portFrom(t, l.Addr().String())), Service: &service,

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/chans"
 )
 
 // schedule is a heap of workers, ordered by the time of their next attempt.
@@ -49,10 +50,7 @@ func (m *Manager) remove(w *worker) {
 
 // reschedule wakes Run to check the heap again.
 func (m *Manager) reschedule() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(m.wake)
 }
 
 // Run runs probes until ctx is canceled, and waits for running attempts.

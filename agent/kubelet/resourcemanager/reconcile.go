@@ -13,6 +13,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/chans"
 )
 
 const (
@@ -32,10 +33,7 @@ type Runtime interface {
 // Resync makes Run compare the containers with their assignments. Call it when one has started, because the shared pool
 // may have changed since its configuration was made.
 func (m *Manager) Resync() {
-	select {
-	case m.changed <- struct{}{}:
-	default:
-	}
+	chans.Notify(m.changed)
 }
 
 // Run keeps the running containers on their CPUs and memory nodes until ctx is canceled.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skiff/agent/kubelet/cgroup"
+	"skiff/internal/chans"
 )
 
 const (
@@ -72,9 +73,7 @@ func (c *Collector) readWithRates(ctx context.Context, all bool) ([]podUsage, *r
 			}
 			c.remember(pods)
 		}
-		select {
-		case <-time.After(time.Until(c.rates.at.Add(minWindow))):
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, time.Until(c.rates.at.Add(minWindow))) {
 			return nil, nil, ctx.Err()
 		}
 	}

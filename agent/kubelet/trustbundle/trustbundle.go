@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -97,10 +98,7 @@ func (m *Manager) track(pod types.UID) (*watch, error) {
 
 func (m *Manager) notify() {
 	m.mu.Lock()
-	pods := make([]types.UID, 0, len(m.pods))
-	for uid := range m.pods {
-		pods = append(pods, uid)
-	}
+	pods := slices.Collect(maps.Keys(m.pods))
 	m.mu.Unlock()
 	for _, uid := range pods {
 		m.changed(uid)

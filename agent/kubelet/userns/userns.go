@@ -9,7 +9,6 @@ package userns
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -18,6 +17,8 @@ import (
 	"sync"
 
 	"k8s.io/apimachinery/pkg/types"
+
+	"skiff/internal/files/atomicfile"
 )
 
 // Size is the number of IDs per pod.
@@ -108,7 +109,7 @@ func (a *Allocator) Release(pod types.UID) error {
 	if !ok {
 		return nil
 	}
-	if err := os.Remove(filepath.Join(a.dir, string(pod), fileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.Remove(filepath.Join(a.dir, string(pod), fileName)); err != nil {
 		return fmt.Errorf("release user namespace: %w", err)
 	}
 	delete(a.byPod, pod)

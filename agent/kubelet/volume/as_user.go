@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"errors"
 	"runtime"
 
@@ -35,10 +36,7 @@ func userOf(pod *corev1.Pod, name string) *owner {
 }
 
 func either(a, b *int64) *int64 {
-	if a != nil {
-		return a
-	}
-	return b
+	return cmp.Or(a, b)
 }
 
 // orAsUser calls f and, if root is not allowed to do that, again with the rights that u has to files. A NAS usually

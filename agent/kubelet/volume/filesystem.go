@@ -2,6 +2,7 @@ package volume
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,9 +69,7 @@ func fileSystem(ctx context.Context, device, want string, readOnly bool, log *sl
 	case readOnly:
 		return "", errors.New("the disk is empty, and cannot be formatted because the volume is read-only")
 	}
-	if want == "" {
-		want = "ext4"
-	}
+	want = cmp.Or(want, "ext4")
 	return want, format(ctx, device, want, log)
 }
 

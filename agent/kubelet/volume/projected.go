@@ -132,9 +132,7 @@ func (c *contentBuilder) add(keys []string, get func(key string) ([]byte, bool),
 			return fmt.Errorf(missing, item.Key)
 		}
 		f := file{data: content, mode: mode}
-		if item.Mode != nil {
-			f.mode = *item.Mode
-		}
+		f.mode = ptr.Deref(item.Mode, f.mode)
 		if err := c.put(item.Path, f); err != nil {
 			return err
 		}
@@ -150,9 +148,7 @@ func (c *contentBuilder) downward(items []corev1.DownwardAPIVolumeFile, mode int
 			return err
 		}
 		f := file{data: []byte(text), mode: mode}
-		if item.Mode != nil {
-			f.mode = *item.Mode
-		}
+		f.mode = ptr.Deref(item.Mode, f.mode)
 		if err := c.put(item.Path, f); err != nil {
 			return err
 		}

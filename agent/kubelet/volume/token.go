@@ -1,8 +1,10 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -12,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/utils/ptr"
 )
 
 // Tokens requests service account tokens.
@@ -61,10 +64,7 @@ type tokenEntry struct {
 // token returns a token for the projection, and the time until it should be renewed, which is after
 // 80% of its lifetime.
 func (m *Manager) token(ctx context.Context, pod *corev1.Pod, t *corev1.ServiceAccountTokenProjection) (string, time.Duration, error) {
-	seconds := int64(3600)
-	if t.ExpirationSeconds != nil {
-		seconds = *t.ExpirationSeconds
-	}
+	seconds := ptr.Deref(t.ExpirationSeconds, int64(3600))
 	key := tokenKey{pod.UID, t.Audience, seconds}
 	m.tokens.mu.Lock()
 	e, ok := m.tokens.entries[key]
@@ -131,19 +131,12 @@ func (m *Manager) ExpireTokens() {
 }
 
 func account(pod *corev1.Pod) string {
-	if pod.Spec.ServiceAccountName == "" {
-		return "default"
-	}
-	return pod.Spec.ServiceAccountName
+	return cmp.Or(pod.Spec.ServiceAccountName, "default")
 }
 
 // forget removes a pod's tokens.
 func (t *tokenCache) forget(uid types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for key := range t.entries {
-		if key.pod == uid {
-			delete(t.entries, key)
-		}
-	}
+	maps.DeleteFunc(t.entries, func(key tokenKey, _ tokenEntry) bool { return key.pod == uid })
 }

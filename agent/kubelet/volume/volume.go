@@ -166,8 +166,7 @@ func usedVolumes(pod *corev1.Pod) map[string]bool {
 }
 
 func describe(v *corev1.Volume, err error) error {
-	var mount *MountError
-	if errors.As(err, &mount) {
+	if _, ok := errors.AsType[*MountError](err); ok {
 		return err
 	}
 	return &MountError{Message: fmt.Sprintf("MountVolume.SetUp failed for volume %q : %v", v.Name, err)}

@@ -14,6 +14,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 )
 
@@ -106,12 +107,7 @@ func Print(w io.Writer, results []Result) {
 
 // Passed reports whether nothing failed.
 func Passed(results []Result) bool {
-	for _, r := range results {
-		if r.Status == Fail {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(results, func(r Result) bool { return r.Status == Fail })
 }
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

@@ -34,7 +34,7 @@ func readOriginal(path string) (*Original, error) {
 // restore writes the original, or removes the file if there was none.
 func (o *Original) restore(path string) error {
 	if o == nil {
-		return removeIfExists(path)
+		return atomicfile.Remove(path)
 	}
 	return atomicfile.WriteSync(path, o.Content, o.Mode)
 }
@@ -45,13 +45,6 @@ func writeFile(path string, content []byte, mode fs.FileMode) error {
 		return err
 	}
 	return atomicfile.WriteSync(path, content, mode)
-}
-
-func removeIfExists(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }
 
 // exists reports whether there is anything at a path, even if it cannot be read.

@@ -156,7 +156,7 @@ func (i *installation) copyProgram(context.Context) error {
 }
 
 func (i *installation) removeCopy(context.Context) error {
-	return removeIfExists(i.path(i.program.copied()))
+	return atomicfile.Remove(i.path(i.program.copied()))
 }
 
 // replaceProgram replaces the program atomically. The version before gets a second name first.
@@ -165,7 +165,7 @@ func (i *installation) replaceProgram(context.Context) error {
 		return nil
 	}
 	target, backup := i.path(i.program.path), i.path(i.program.backup())
-	if err := removeIfExists(backup); err != nil { // of an installation that was killed
+	if err := atomicfile.Remove(backup); err != nil { // of an installation that was killed
 		return err
 	}
 	if err := os.Link(target, backup); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -186,5 +186,5 @@ func (i *installation) restoreProgram(context.Context) error {
 }
 
 func (i *installation) removeBackup(context.Context) error {
-	return removeIfExists(i.path(i.program.backup()))
+	return atomicfile.Remove(i.path(i.program.backup()))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/initsystem"
 )
@@ -21,7 +22,7 @@ func (r *Record) Remove(ctx context.Context, system initsystem.System) (notes []
 	var errs []error
 	for _, f := range definition.Files {
 		if slices.Contains(r.Made, f.Path) {
-			errs = append(errs, removeIfExists(r.path(f.Path)))
+			errs = append(errs, atomicfile.Remove(r.path(f.Path)))
 		}
 	}
 	errs = append(errs, system.Reload(ctx, r.Service()))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/initsystem"
 )
@@ -41,7 +42,7 @@ func (i *installation) followRole(ctx context.Context) error {
 		if r.changedByUser(f.Path) {
 			i.show.Note(f.Path + " stays, because you have changed it; the service is now " + next.Name() + ", which lacks these changes")
 		} else if slices.Contains(r.Made, f.Path) {
-			errs = append(errs, removeIfExists(i.path(f.Path)))
+			errs = append(errs, atomicfile.Remove(i.path(f.Path)))
 		}
 	}
 	if err := errors.Join(append(errs, i.System.Reload(ctx, former))...); err != nil {

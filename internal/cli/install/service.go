@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/initsystem"
 	"skiff/internal/host/runstate"
@@ -67,10 +68,8 @@ func stopService(ctx context.Context, system initsystem.System, s initsystem.Ser
 		if err != nil || owner == nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("%s does not stop: %w", owner, ctx.Err())
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

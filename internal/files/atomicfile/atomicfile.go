@@ -66,6 +66,23 @@ func fill(f *os.File, mode fs.FileMode, write func(io.Writer) error, flush func(
 	return errors.Join(err, f.Close())
 }
 
+// Remove removes a file or an empty directory, if it exists.
+func Remove(path string) error {
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// WriteJSON is like WriteSync, for a line of JSON that only the owner can read.
+func WriteJSON(path string, value any) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return WriteSync(path, append(data, '\n'), 0o600)
+}
+
 // ReadJSON decodes a file into value. It leaves value unchanged if the file does not exist.
 func ReadJSON(path string, value any) error {
 	data, err := os.ReadFile(path)

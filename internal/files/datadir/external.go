@@ -60,7 +60,7 @@ func (d *Dir) MakeExternalLink(path, target string) error {
 	if err := d.AddExternal(append(missingParents(path), path)...); err != nil {
 		return err
 	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.Remove(path); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

@@ -106,11 +106,7 @@ func (r *Replacement) Staged() string { return replacing(r.dir, stagedName) }
 // Intend saves v as JSON before the cluster is changed in a way that discarding the staged files does
 // not undo. If the replacement is interrupted before Commit, Intent returns v.
 func (r *Replacement) Intend(v any) error {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return errors.Join(atomicfile.WriteSync(replacing(r.dir, intentName), b, 0o600), atomicfile.SyncDir(r.dir))
+	return errors.Join(atomicfile.WriteJSON(replacing(r.dir, intentName), v), atomicfile.SyncDir(r.dir))
 }
 
 // Intent reads what Intend has saved into v, and reports whether there is any. Settle and Open discard it.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -41,10 +43,7 @@ func (s Selector) Watch(ctx context.Context, changed func([]netip.Addr)) error {
 		if err := follow(ctx, look); err != nil {
 			return fmt.Errorf("follow this box's address: %w", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(resubscribe):
-		}
+		chans.Sleep(ctx, resubscribe)
 	}
 	return nil
 }
@@ -129,10 +128,7 @@ func subscribe(ctx context.Context) (<-chan struct{}, error) {
 			if !matters {
 				continue
 			}
-			select {
-			case news <- struct{}{}:
-			default:
-			}
+			chans.Notify(news)
 		}
 	}()
 	return news, nil

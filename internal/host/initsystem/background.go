@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/internal/files/datadir"
 )
 
@@ -103,10 +104,5 @@ func (b *background) runs() bool {
 	if b.started == nil {
 		return false
 	}
-	select {
-	case <-b.exited:
-		return false
-	default:
-		return true
-	}
+	return !chans.IsClosed(b.exited)
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/files/atomicfile"
 )
 
 // runit runs the services that a directory links to. Their supervisors are controlled by files, as
@@ -58,7 +60,7 @@ func (r runit) SetEnabled(ctx context.Context, s Service, enabled bool) error {
 		if err := r.supervise(ctx, s); err != nil {
 			return err
 		}
-		return removeIfExists(r.down(s))
+		return atomicfile.Remove(r.down(s))
 	case is.Running:
 		return os.WriteFile(r.down(s), nil, 0o644)
 	default:
@@ -123,7 +125,7 @@ func (r runit) supervise(ctx context.Context, s Service) error {
 
 // forget ends the supervision of a stopped service, and removes the files of its supervisor.
 func (r runit) forget(ctx context.Context, s Service) error {
-	if err := removeIfExists(r.link(s)); err != nil {
+	if err := atomicfile.Remove(r.link(s)); err != nil {
 		return err
 	}
 	err := r.control(s, "x")
@@ -132,7 +134,7 @@ func (r runit) forget(ctx context.Context, s Service) error {
 			return errors.Is(r.control(s, ""), errUnsupervised), nil
 		})
 	}
-	return errors.Join(ignoreUnsupervised(err), removeIfExists(r.down(s)),
+	return errors.Join(ignoreUnsupervised(err), atomicfile.Remove(r.down(s)),
 		os.RemoveAll(filepath.Join(r.dir(s), "supervise")), os.RemoveAll(filepath.Join(r.dir(s), "log/supervise")))
 }
 
@@ -157,13 +159,6 @@ func (r runit) control(s Service, commands string) error {
 	}
 	_, err = f.WriteString(commands)
 	return errors.Join(err, f.Close())
-}
-
-func removeIfExists(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }
 
 // await calls done until it returns true or an error, or ctx ends.

@@ -119,8 +119,7 @@ func withManager(ctx context.Context, what string, s Service, f func(*dbus.Conn)
 }
 
 func ignoreNoSuchUnit(err error) error {
-	var answer godbus.Error
-	if errors.As(err, &answer) && strings.HasSuffix(answer.Name, ".NoSuchUnit") {
+	if answer, ok := errors.AsType[godbus.Error](err); ok && strings.HasSuffix(answer.Name, ".NoSuchUnit") {
 		return nil
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/datadir"
 )
 
@@ -111,10 +112,7 @@ func Read(dir string) (*State, error) {
 // Reset removes the state of a process that has exited, so that the next one is not mistaken for it,
 // and does not report its failure.
 func Reset(dir string) error {
-	if err := os.Remove(stateFile(dir)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return atomicfile.Remove(stateFile(dir))
 }
 
 func disappeared(pid int) string {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/internal/files/dirwatch"
 )
 
@@ -30,10 +31,7 @@ func Wait(ctx context.Context, dir string, accept func(*State) bool) (*State, er
 			if _, err := watch.Next(); err != nil {
 				return // the ticker goes on
 			}
-			select {
-			case changes <- struct{}{}:
-			default: // a change is pending
-			}
+			chans.Notify(changes)
 		}
 	}()
 	defer func() { _ = watch.Close(); <-ended }()

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net/http"
 	"sync"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -65,7 +67,7 @@ func (w *response) finish() {
 	defer w.mu.Unlock()
 	w.done = true
 	w.hand()
-	wake(w.data)
+	chans.Notify(w.data)
 	if w.unread() == 0 {
 		w.cancel()
 	}
@@ -78,13 +80,6 @@ func (w *response) hand() {
 	if !w.handed {
 		w.handed = true
 		close(w.ready)
-	}
-}
-
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 
@@ -126,7 +121,7 @@ func (w *response) Write(p []byte) (int, error) {
 		w.hand() // a large response is read while it is written
 	}
 	if w.handed {
-		wake(w.data)
+		chans.Notify(w.data)
 	}
 	return len(p), nil
 }

@@ -1,8 +1,10 @@
 package apiclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"strconv"
 
@@ -53,17 +55,13 @@ func serverRequest(ctx context.Context, r *http.Request) *http.Request {
 	in.RequestURI = r.URL.RequestURI()
 	in.RemoteAddr = "127.0.0.1:0"
 	in.Proto, in.ProtoMajor, in.ProtoMinor = "HTTP/1.1", 1, 1
-	if in.Host == "" {
-		in.Host = r.URL.Host
-	}
+	in.Host = cmp.Or(in.Host, r.URL.Host)
 	if in.Body == nil {
 		in.Body = http.NoBody
 	}
 	// The headers are copied, because the handler may change them.
 	in.Header = make(http.Header, len(r.Header))
-	for k, v := range r.Header {
-		in.Header[k] = v
-	}
+	maps.Copy(in.Header, r.Header)
 	return in
 }
 

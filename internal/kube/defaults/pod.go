@@ -1,6 +1,8 @@
 package defaults
 
 import (
+	"cmp"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 )
@@ -23,9 +25,7 @@ func Pod(pod *corev1.Pod) {
 			}
 		}
 	}
-	if spec.EnableServiceLinks == nil {
-		spec.EnableServiceLinks = new(corev1.DefaultEnableServiceLinks)
-	}
+	Set(&spec.EnableServiceLinks, corev1.DefaultEnableServiceLinks)
 	PodSpec(spec)
 	defaultStatus(&pod.Status)
 }
@@ -33,16 +33,12 @@ func Pod(pod *corev1.Pod) {
 // PodSpec sets the defaults that pods and pod templates share.
 func PodSpec(spec *corev1.PodSpec) {
 	// The deprecated field for the service account always matches the current one.
-	if spec.ServiceAccountName == "" {
-		spec.ServiceAccountName = spec.DeprecatedServiceAccount
-	}
+	spec.ServiceAccountName = cmp.Or(spec.ServiceAccountName, spec.DeprecatedServiceAccount)
 	spec.DeprecatedServiceAccount = spec.ServiceAccountName
 	setIfZero(&spec.DNSPolicy, corev1.DNSClusterFirst)
 	setIfZero(&spec.RestartPolicy, corev1.RestartPolicyAlways)
 	setIfZero(&spec.SchedulerName, corev1.DefaultSchedulerName)
-	if spec.SecurityContext == nil {
-		spec.SecurityContext = &corev1.PodSecurityContext{}
-	}
+	spec.SecurityContext = cmp.Or(spec.SecurityContext, &corev1.PodSecurityContext{})
 	Set(&spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)
 
 	for i := range spec.Volumes {

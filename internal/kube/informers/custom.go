@@ -12,6 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
+
+	"skiff/internal/chans"
 )
 
 // Definitions tells which custom resources the API serves.
@@ -87,10 +89,7 @@ func (l *customListWatch) WatchWithContext(ctx context.Context, o metav1.ListOpt
 	defer cancel()
 	changed := make(chan struct{}, 1)
 	l.definitions.Notify(waiting, l.resource.Group, func() {
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		chans.Notify(changed)
 	})
 	for {
 		version, err := l.definitions.ServedVersion(ctx, l.resource)

@@ -20,6 +20,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"skiff/internal/texts"
 )
 
 // Namespace and Name identify the ConfigMap. DNSName is another ConfigMap in that namespace, in
@@ -108,10 +110,10 @@ func (i Info) ConfigMap() *corev1.ConfigMap {
 	cm := &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: Name},
 		Data: map[string]string{
-			keyClusterCIDRs:  join(i.ClusterCIDRs),
-			keyServiceCIDRs:  join(i.ServiceCIDRs),
-			keyClusterDNS:    join(i.ClusterDNS),
-			keyPodDNS:        join(i.PodDNS),
+			keyClusterCIDRs:  texts.Join(i.ClusterCIDRs),
+			keyServiceCIDRs:  texts.Join(i.ServiceCIDRs),
+			keyClusterDNS:    texts.Join(i.ClusterDNS),
+			keyPodDNS:        texts.Join(i.PodDNS),
 			keyClusterDomain: i.ClusterDomain,
 			keyOverlay:       i.Overlay,
 			keyNodeLease:     i.NodeMonitorGracePeriod.String(),
@@ -120,7 +122,7 @@ func (i Info) ConfigMap() *corev1.ConfigMap {
 		},
 	}
 	for key, value := range map[string]string{
-		keyServerCA: string(i.ServerCA), keyKubeletCA: string(i.KubeletCA), keyAuthorities: i.Authorities, keyAddedCIDRs: join(i.AddedServiceCIDRs),
+		keyServerCA: string(i.ServerCA), keyKubeletCA: string(i.KubeletCA), keyAuthorities: i.Authorities, keyAddedCIDRs: texts.Join(i.AddedServiceCIDRs),
 	} {
 		if value != "" {
 			cm.Data[key] = value
@@ -176,14 +178,6 @@ func optional(text string) []byte {
 // Equal reports whether i and other have the same content.
 func (i Info) Equal(other Info) bool {
 	return maps.Equal(i.ConfigMap().Data, other.ConfigMap().Data)
-}
-
-func join[T fmt.Stringer](values []T) string {
-	texts := make([]string, len(values))
-	for i, v := range values {
-		texts[i] = v.String()
-	}
-	return strings.Join(texts, ",")
 }
 
 // reader collects the errors in a ConfigMap's data.

@@ -23,22 +23,12 @@ func IsPodCIDR(ranges []netip.Prefix, p netip.Prefix) bool {
 
 // Within reports whether all of p is in one of the ranges.
 func Within(ranges []netip.Prefix, p netip.Prefix) bool {
-	for _, r := range ranges {
-		if r.Bits() <= p.Bits() && r.Contains(p.Addr()) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(ranges, func(r netip.Prefix) bool { return r.Bits() <= p.Bits() && r.Contains(p.Addr()) })
 }
 
 // Contains reports whether an address is in one of the ranges.
 func Contains(ranges []netip.Prefix, a netip.Addr) bool {
-	for _, r := range ranges {
-		if r.Contains(a) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(ranges, func(r netip.Prefix) bool { return r.Contains(a) })
 }
 
 // HasFamily reports whether one of the ranges has the IP family of an address.

@@ -1,6 +1,7 @@
 package classifier
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -68,10 +69,7 @@ func (c *Chain) Children(f func(*Chain)) {
 const maxName = 240
 
 func verdictChain(p *networkpolicy.Policy, d networkpolicy.Direction, action networkpolicy.Action) *Chain {
-	scope := p.Namespace
-	if scope == "" {
-		scope = p.Kind // no namespace has capital letters
-	}
+	scope := cmp.Or(p.Namespace, p.Kind) // no namespace has capital letters
 	name := strings.Join([]string{string(action), d.String(), scope, p.Name}, "/")
 	if len(name) > maxName {
 		name = hashed(name[:maxName-32], []byte(name))

@@ -234,9 +234,7 @@ func (s *Store) CountFree(r Range) (int, error) {
 		return 0, err
 	}
 	hostBits := r.Subnet.Addr().BitLen() - r.Subnet.Bits()
-	if hostBits > 30 {
-		hostBits = 30
-	}
+	hostBits = min(hostBits, 30)
 	free := 1<<hostBits - 2 // without the network's address and the gateway
 	if r.Subnet.Addr().Is4() {
 		free-- // broadcast

@@ -105,8 +105,7 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	if errors.Is(err, os.ErrNotExist) || isRefused(err) {
 		return nil, fmt.Errorf("no skiff with a container runtime is running for this data directory (nothing listens on %s)", c.path)
 	}
-	var outer *url.Error
-	if errors.As(err, &outer) {
+	if outer, ok := errors.AsType[*url.Error](err); ok {
 		err = outer.Err // the URL says nothing to the user
 	}
 	if err != nil || resp.StatusCode == http.StatusOK {

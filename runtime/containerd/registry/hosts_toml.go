@@ -53,8 +53,7 @@ func checkHostsFile(path string) error {
 
 // oneLine adds the position to an error of the TOML library.
 func oneLine(err error) error {
-	var decode *toml.DecodeError
-	if errors.As(err, &decode) {
+	if decode, ok := errors.AsType[*toml.DecodeError](err); ok {
 		line, column := decode.Position()
 		return fmt.Errorf("line %d, column %d: %w", line, column, err)
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/containerd/containerd/v2/core/runtime"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/files/atomicfile"
 )
 
 const (
@@ -101,7 +103,7 @@ func (b bundle) remove() error {
 			return err
 		}
 	}
-	if err := removeIfExists(b.path(recordFile)); err != nil {
+	if err := atomicfile.Remove(b.path(recordFile)); err != nil {
 		return err
 	}
 	return os.RemoveAll(b.dir)
@@ -109,19 +111,12 @@ func (b bundle) remove() error {
 
 func removeMountPoint(path string) error {
 	_ = unix.Unmount(path, unix.UMOUNT_NOFOLLOW) // if that was not enough, the removal fails
-	if removeIfExists(path) == nil {
+	if atomicfile.Remove(path) == nil {
 		return nil
 	}
 	// This reads the table of all mounts, so it is not the first try.
 	if err := mount.UnmountRecursive(path, unix.MNT_DETACH); err != nil {
 		return fmt.Errorf("unmount %s: %w", path, err)
 	}
-	return removeIfExists(path)
-}
-
-func removeIfExists(path string) error {
-	if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
+	return atomicfile.Remove(path)
 }

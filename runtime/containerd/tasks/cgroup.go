@@ -16,6 +16,8 @@ import (
 	"github.com/containerd/containerd/v2/pkg/protobuf/types"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/typeurl/v2"
+
+	"skiff/internal/chans"
 )
 
 var errNoCgroup = fmt.Errorf("cgroup does not exist: %w", errdefs.ErrNotFound)
@@ -31,7 +33,7 @@ func (c *container) Stats(context.Context) (*types.Any, error) {
 
 // stats returns the metrics of cgroup v1 or v2.
 func (c *container) stats() (any, error) {
-	if !isClosed(c.started) || c.startErr != nil {
+	if !chans.IsClosed(c.started) || c.startErr != nil {
 		return nil, errNoCgroup
 	}
 	if cgroups.Mode() == cgroups.Unified {

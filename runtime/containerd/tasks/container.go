@@ -20,6 +20,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"skiff/internal/chans"
 	"skiff/runtime/monitor"
 )
 
@@ -111,7 +112,7 @@ func (r *Runtime) loadContainer(ctx context.Context, b bundle, rec record) (task
 	defer cancel()
 	c.awaitStart(ctx)
 	switch {
-	case !isClosed(c.started): // runc hangs in the kernel
+	case !chans.IsClosed(c.started): // runc hangs in the kernel
 	case c.startErr != nil:
 		return nil, nil
 	case !c.monitor.Running() && !c.stdio.hasUnreadOutput() && !c.wasOOMKilled():
@@ -184,7 +185,7 @@ func (c *container) beforeExit(exit runtime.Exit) {
 func (c *container) Kill(ctx context.Context, signal uint32, all bool) error {
 	endsAll := syscall.Signal(signal) == syscall.SIGKILL && !c.record.SharesPIDs
 	// runc thaws the cgroup. With cgroup v1, frozen processes do not die.
-	frozen := c.paused.Load() || syscall.Signal(signal) == syscall.SIGKILL && !isClosed(c.exited) && c.isFrozenV1()
+	frozen := c.paused.Load() || syscall.Signal(signal) == syscall.SIGKILL && !chans.IsClosed(c.exited) && c.isFrozenV1()
 	if (all && !endsAll || frozen) && !c.isEmpty(ctx) {
 		err := c.runtime.runc(ctx, nil, "kill", "--all="+strconv.FormatBool(all), c.id, strconv.Itoa(int(signal)))
 		if err == nil || !c.isEmpty(ctx) {
@@ -215,7 +216,7 @@ func (c *container) setPaused(ctx context.Context, command string, paused bool) 
 
 // Update implements runtime.Task.
 func (c *container) Update(ctx context.Context, resources *types.Any, _ map[string]string) error {
-	if isClosed(c.exited) {
+	if chans.IsClosed(c.exited) {
 		return errFinished
 	}
 	return c.runtime.runc(ctx, bytes.NewReader(resources.GetValue()), "update", "--resources", "-", c.id)

@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"skiff/internal/chans"
 	"skiff/internal/host/memory"
 )
 
@@ -51,7 +52,7 @@ func (c *container) Exec(_ context.Context, id string, opts runtime.ExecOpts) (r
 	c.execMu.Lock()
 	defer c.execMu.Unlock()
 	switch {
-	case !isClosed(c.started) || isClosed(c.exited):
+	case !chans.IsClosed(c.started) || chans.IsClosed(c.exited):
 		return nil, fmt.Errorf("cannot exec in a container that is not running: %w", errdefs.ErrFailedPrecondition)
 	case c.execs[id] != nil:
 		return nil, fmt.Errorf("process %s: %w", id, errdefs.ErrAlreadyExists)
@@ -121,7 +122,7 @@ func (e *execProcess) prepare(specPath string) error {
 // Kill implements runtime.Process. SIGKILL also ends the children of a command that still runs, which would
 // otherwise pile up if a probe times out each time. runc makes each process the leader of a group.
 func (e *execProcess) Kill(ctx context.Context, signal uint32, all bool) error {
-	if syscall.Signal(signal) == syscall.SIGKILL && isClosed(e.started) && e.process.Kill(ctx, 0, false) == nil {
+	if syscall.Signal(signal) == syscall.SIGKILL && chans.IsClosed(e.started) && e.process.Kill(ctx, 0, false) == nil {
 		if syscall.Kill(-e.pid, syscall.SIGKILL) == nil {
 			return nil
 		}

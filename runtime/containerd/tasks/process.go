@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/containerd/v2/core/runtime"
 	"github.com/containerd/errdefs"
 
+	"skiff/internal/chans"
 	"skiff/runtime/monitor"
 )
 
@@ -57,15 +58,6 @@ func newProcess(id, dir string, s *stdio) *process {
 	return &process{id: id, dir: dir, stdio: s, started: make(chan struct{}), exited: make(chan struct{})}
 }
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 // start runs a command of runc, run or exec, and waits until the process runs.
 func (p *process) start(ctx context.Context, r *Runtime, l lifecycle, command string, args ...string) error {
 	flags := []string{"--log", filepath.Join(p.dir, runcLog), command, "--detach", "--pid-file", filepath.Join(p.dir, monitor.PIDFile)}
@@ -88,7 +80,7 @@ func (p *process) start(ctx context.Context, r *Runtime, l lifecycle, command st
 func (p *process) launch(ctx context.Context, c monitor.Command, l lifecycle) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.monitor != nil || isClosed(p.started) {
+	if p.monitor != nil || chans.IsClosed(p.started) {
 		return fmt.Errorf("process %s was started before: %w", p.id, errdefs.ErrFailedPrecondition)
 	}
 	closeFiles, err := p.stdio.open(ctx, &c)
@@ -154,7 +146,7 @@ func (p *process) fail(err error) {
 func (p *process) abandon() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.monitor == nil && !isClosed(p.started) {
+	if p.monitor == nil && !chans.IsClosed(p.started) {
 		p.fail(errFinished)
 	}
 }
@@ -162,7 +154,7 @@ func (p *process) abandon() {
 // end waits for a process that is about to be deleted.
 func (p *process) end(ctx context.Context) (*runtime.Exit, error) {
 	p.abandon()
-	if isClosed(p.started) && !isClosed(p.exited) {
+	if chans.IsClosed(p.started) && !chans.IsClosed(p.exited) {
 		return nil, fmt.Errorf("process %s is running: %w", p.id, errdefs.ErrFailedPrecondition)
 	}
 	return p.Wait(ctx)
@@ -174,7 +166,7 @@ func (p *process) ID() string { return p.id }
 // State implements runtime.Process.
 func (p *process) State(context.Context) (runtime.State, error) {
 	s := runtime.State{Status: runtime.CreatedStatus, Stdin: p.stdio.Stdin, Stdout: p.stdio.Stdout, Stderr: p.stdio.Stderr, Terminal: p.stdio.Terminal}
-	if started := isClosed(p.started); isClosed(p.exited) {
+	if started := chans.IsClosed(p.started); chans.IsClosed(p.exited) {
 		s.Status, s.Pid, s.ExitStatus, s.ExitedAt = runtime.StoppedStatus, p.exit.Pid, p.exit.Status, p.exit.Timestamp
 	} else if started {
 		s.Status, s.Pid = runtime.RunningStatus, uint32(p.pid)
@@ -203,12 +195,12 @@ func (p *process) currentMonitor() *monitor.Process {
 func (p *process) Kill(_ context.Context, signal uint32, _ bool) error {
 	m := p.currentMonitor()
 	switch {
-	case isClosed(p.exited):
+	case chans.IsClosed(p.exited):
 		return errFinished
-	case m != nil && !isClosed(p.started) && syscall.Signal(signal) == syscall.SIGKILL:
+	case m != nil && !chans.IsClosed(p.started) && syscall.Signal(signal) == syscall.SIGKILL:
 		m.Abort()
 		return nil
-	case !isClosed(p.started):
+	case !chans.IsClosed(p.started):
 		return fmt.Errorf("process %s has not started: %w", p.id, errdefs.ErrFailedPrecondition)
 	}
 	err := m.Signal(syscall.Signal(signal))

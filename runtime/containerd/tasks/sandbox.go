@@ -13,6 +13,9 @@ import (
 	"github.com/containerd/containerd/v2/pkg/protobuf/types"
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"skiff/internal/chans"
+	"skiff/internal/files/atomicfile"
 )
 
 // NoProcessAnnotation marks a sandbox whose containers do not need its process, because they share no
@@ -116,7 +119,7 @@ func (s *sandbox) join(spec *specs.Spec) error {
 func (s *sandbox) Start(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.spec == nil || isClosed(s.exited) {
+	if s.spec == nil || chans.IsClosed(s.exited) {
 		return fmt.Errorf("the sandbox was started before: %w", errdefs.ErrFailedPrecondition)
 	}
 	err := s.bundle.create(s.spec)
@@ -145,13 +148,13 @@ func (s *sandbox) stop(code uint32) {
 func (s *sandbox) Kill(_ context.Context, signal uint32, _ bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if isClosed(s.exited) {
+	if chans.IsClosed(s.exited) {
 		return errFinished
 	}
 	if !slices.Contains([]syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGINT}, syscall.Signal(signal)) {
 		return nil
 	}
-	if err := removeIfExists(s.bundle.path(recordFile)); err != nil {
+	if err := atomicfile.Remove(s.bundle.path(recordFile)); err != nil {
 		return err
 	}
 	s.stop(0)
@@ -162,7 +165,7 @@ func (s *sandbox) Kill(_ context.Context, signal uint32, _ bool) error {
 func (s *sandbox) delete(context.Context) (*runtime.Exit, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !isClosed(s.exited) {
+	if !chans.IsClosed(s.exited) {
 		if s.spec == nil {
 			return nil, fmt.Errorf("the sandbox is running: %w", errdefs.ErrFailedPrecondition)
 		}
@@ -176,7 +179,7 @@ func (s *sandbox) State(context.Context) (runtime.State, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case isClosed(s.exited):
+	case chans.IsClosed(s.exited):
 		return runtime.State{Status: runtime.StoppedStatus, ExitStatus: s.exit.Status, ExitedAt: s.exit.Timestamp}, nil
 	case s.spec != nil:
 		return runtime.State{Status: runtime.CreatedStatus}, nil

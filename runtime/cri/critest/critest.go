@@ -7,6 +7,7 @@
 package critest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -20,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
+	"skiff/internal/chans"
 	"skiff/runtime/cri"
 )
 
@@ -29,10 +31,6 @@ type Options struct {
 	Image string
 	// CgroupParent is the parent cgroup of the sandboxes, "" for none.
 	CgroupParent string
-	// RuntimeHandler is the runtime handler of the sandboxes, "" for the default.
-	RuntimeHandler string
-	// HostNetwork runs sandboxes in the host's network namespace.
-	HostNetwork bool
 	// Timeout limits each test; 0 means one minute.
 	Timeout time.Duration
 }
@@ -52,9 +50,7 @@ var serial atomic.Int64
 
 // Run runs the suite against a runtime.
 func Run(t *testing.T, rt cri.Runtime, images cri.Images, opts Options) {
-	if opts.Timeout == 0 {
-		opts.Timeout = time.Minute
-	}
+	opts.Timeout = cmp.Or(opts.Timeout, time.Minute)
 	for _, c := range []struct {
 		name string
 		test func(*suite)
@@ -93,10 +89,7 @@ func (s *suite) follow() func() {
 	go func() {
 		defer close(done)
 		s.rt.Events(ctx, func() { close(ready) }, func(*runtimeapi.ContainerEventResponse) {
-			select {
-			case s.wake <- struct{}{}:
-			default:
-			}
+			chans.Notify(s.wake)
 		})
 	}()
 	select {
@@ -128,9 +121,6 @@ func (s *suite) sandbox() (string, *runtimeapi.PodSandboxConfig) {
 	n := serial.Add(1)
 	name := fmt.Sprintf("critest-%d-%d", os.Getpid(), n)
 	mode := runtimeapi.NamespaceMode_POD
-	if s.opts.HostNetwork {
-		mode = runtimeapi.NamespaceMode_NODE
-	}
 	cfg := &runtimeapi.PodSandboxConfig{
 		Metadata:     &runtimeapi.PodSandboxMetadata{Name: name, Namespace: "critest", Uid: name + "-uid"},
 		Hostname:     name,
@@ -141,7 +131,7 @@ func (s *suite) sandbox() (string, *runtimeapi.PodSandboxConfig) {
 			NamespaceOptions: &runtimeapi.NamespaceOption{Network: mode, Pid: runtimeapi.NamespaceMode_CONTAINER},
 		}},
 	}
-	resp, err := s.rt.RunPodSandbox(s.ctx, &runtimeapi.RunPodSandboxRequest{Config: cfg, RuntimeHandler: s.opts.RuntimeHandler})
+	resp, err := s.rt.RunPodSandbox(s.ctx, &runtimeapi.RunPodSandboxRequest{Config: cfg})
 	if err != nil {
 		s.Fatalf("RunPodSandbox: %v", err)
 	}
@@ -166,9 +156,6 @@ func (s *suite) container(sandbox string, cfg *runtimeapi.PodSandboxConfig, name
 
 func (s *suite) config(name string, argv ...string) *runtimeapi.ContainerConfig {
 	mode := runtimeapi.NamespaceMode_POD
-	if s.opts.HostNetwork {
-		mode = runtimeapi.NamespaceMode_NODE
-	}
 	return &runtimeapi.ContainerConfig{
 		Metadata: &runtimeapi.ContainerMetadata{Name: name}, Image: &runtimeapi.ImageSpec{Image: s.opts.Image},
 		Command: argv, LogPath: name + ".log",

@@ -32,8 +32,8 @@ func testSandbox(s *suite) {
 		st.Labels["io.kubernetes.pod.name"] != cfg.Metadata.Name || st.Annotations["example.org/note"] != "a note" {
 		s.Errorf("status does not match the configuration: %v", st)
 	}
-	if hasIP := st.Network.GetIp() != ""; hasIP == s.opts.HostNetwork {
-		s.Errorf("address %q, host network %v", st.Network.GetIp(), s.opts.HostNetwork)
+	if st.Network.GetIp() == "" {
+		s.Errorf("the sandbox has no address")
 	}
 	list := func(f *runtimeapi.PodSandboxFilter) int {
 		s.Helper()
@@ -76,7 +76,7 @@ func testSandbox(s *suite) {
 
 func testSandboxNames(s *suite) {
 	_, cfg := s.sandbox()
-	if resp, err := s.rt.RunPodSandbox(s.ctx, &runtimeapi.RunPodSandboxRequest{Config: cfg, RuntimeHandler: s.opts.RuntimeHandler}); err == nil {
+	if resp, err := s.rt.RunPodSandbox(s.ctx, &runtimeapi.RunPodSandboxRequest{Config: cfg}); err == nil {
 		s.Errorf("created a second sandbox with the same name, namespace, uid and attempt: %v", resp)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
+
+	"skiff/internal/chans"
 )
 
 // watcher is a subscriber's unbounded queue of events.
@@ -63,9 +65,6 @@ func (r *Runtime) emit(s *sandbox, id string, kind runtimeapi.ContainerEventType
 		w.mu.Lock()
 		w.queue = append(w.queue, ev)
 		w.mu.Unlock()
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
+		chans.Notify(w.wake)
 	}
 }

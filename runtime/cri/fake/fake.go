@@ -10,7 +10,6 @@ package fake
 
 import (
 	"fmt"
-	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
@@ -33,8 +32,6 @@ type Options struct {
 	Features *runtimeapi.RuntimeFeatures
 	// NoNetwork is the initial problem of the network, see SetNetwork.
 	NoNetwork string
-	// Logger logs every call at debug level; nil means no logging.
-	Logger *slog.Logger
 }
 
 // Runtime is the fake. It implements cri.Runtime and cri.Images.
@@ -49,7 +46,6 @@ type Runtime struct {
 	fails      map[string][]error
 	calls      []string
 	watchers   map[int]*watcher
-	podCIDR    string
 	noNetwork  string
 
 	streamOnce sync.Once
@@ -189,9 +185,6 @@ func (r *Runtime) LoseAddress(namespace, pod string) bool {
 func (r *Runtime) begin(method, subject string) error {
 	if subject != "" {
 		r.calls = append(r.calls, method+" "+subject)
-	}
-	if r.opts.Logger != nil {
-		r.opts.Logger.Debug("cri", "method", method, "subject", subject)
 	}
 	if queue := r.fails[method]; len(queue) > 0 {
 		r.fails[method] = queue[1:]

@@ -4,12 +4,15 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
 	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
+
+	"skiff/internal/chans"
 )
 
 func (r *Runtime) addImage(name string) *runtimeapi.Image {
@@ -28,17 +31,6 @@ func (r *Runtime) AddImage(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.addImage(name)
-}
-
-// SetImageUser sets the user in an image's configuration: a UID, or a user name if uid is negative.
-func (r *Runtime) SetImageUser(name string, uid int64, username string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	img := r.findImage(name)
-	img.Username = username
-	if uid >= 0 {
-		img.Uid = &runtimeapi.Int64Value{Value: uid}
-	}
 }
 
 func (r *Runtime) findImage(ref string) *runtimeapi.Image {
@@ -87,10 +79,8 @@ func (r *Runtime) PullImage(ctx context.Context, req *runtimeapi.PullImageReques
 		return nil, err
 	}
 	if r.opts.PullDelay > 0 {
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, r.opts.PullDelay) {
 			return nil, status.FromContextError(ctx.Err()).Err()
-		case <-time.After(r.opts.PullDelay):
 		}
 	}
 	r.mu.Lock()
@@ -108,11 +98,7 @@ func (r *Runtime) RemoveImage(_ context.Context, req *runtimeapi.RemoveImageRequ
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if img := r.findImage(req.GetImage().GetImage()); img != nil {
-		for name, other := range r.images {
-			if other == img {
-				delete(r.images, name)
-			}
-		}
+		maps.DeleteFunc(r.images, func(_ string, other *runtimeapi.Image) bool { return other == img })
 	}
 	return &runtimeapi.RemoveImageResponse{}, nil
 }

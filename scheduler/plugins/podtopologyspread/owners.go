@@ -1,6 +1,8 @@
 package podtopologyspread
 
 import (
+	"maps"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -62,9 +64,7 @@ func (o owners) serviceLabels(pod *corev1.Pod) labels.Set {
 	services, _ := o.services.Services(pod.Namespace).List(labels.Everything()) // reads from memory and cannot fail
 	for _, service := range services {
 		if selects(service.Spec.Selector, pod.Labels) {
-			for key, value := range service.Spec.Selector {
-				all[key] = value
-			}
+			maps.Copy(all, service.Spec.Selector)
 		}
 	}
 	return all

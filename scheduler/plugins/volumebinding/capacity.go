@@ -1,6 +1,7 @@
 package volumebinding
 
 import (
+	"cmp"
 	"context"
 	"math"
 
@@ -34,10 +35,7 @@ func (p *Plugin) capacity(class string, size *resource.Quantity, node *corev1.No
 
 // limitOf returns the maximum size of a new volume, or nil if it is unknown.
 func limitOf(c *storagev1.CSIStorageCapacity) *resource.Quantity {
-	if c.MaximumVolumeSize != nil {
-		return c.MaximumVolumeSize
-	}
-	return c.Capacity
+	return cmp.Or(c.MaximumVolumeSize, c.Capacity)
 }
 
 // PreScore implements framework.PreScorePlugin. Scores only matter if there is a choice between volumes

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"skiff/internal/chans"
 	"skiff/scheduler/framework"
 )
 
@@ -44,10 +45,7 @@ func (w *waiters) wake(claim string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, changed := range w.byClaim[claim] {
-		select {
-		case changed <- struct{}{}:
-		default: // it has not looked since the last change
-		}
+		chans.Notify(changed)
 	}
 }
 

@@ -4,6 +4,7 @@
 package eventratelimit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,9 +40,7 @@ type limiter struct {
 // New returns the plugin; a nil cfg means the default limits.
 func New(cfg *Configuration, c clock.Clock) *Plugin {
 	p := &Plugin{trusting: cfg == nil}
-	if cfg == nil {
-		cfg = &defaults
-	}
+	cfg = cmp.Or(cfg, &defaults)
 	for _, l := range cfg.Limits {
 		size := int(l.CacheSize)
 		switch {

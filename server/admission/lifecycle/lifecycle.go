@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -81,11 +82,7 @@ func (p *Plugin) admitNamespace(a *admission.Attributes) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.clock.Now()
-	for name, at := range p.deleted {
-		if now.Sub(at) > liveTTL || now.Before(at) {
-			delete(p.deleted, name)
-		}
-	}
+	maps.DeleteFunc(p.deleted, func(_ string, at time.Time) bool { return now.Sub(at) > liveTTL || now.Before(at) })
 	p.deleted[a.Name] = now
 	return nil
 }
@@ -116,8 +113,7 @@ func (p *Plugin) deletedLately(name string) bool {
 
 func terminating(a *admission.Attributes) error {
 	err := a.Forbidden(fmt.Errorf("unable to create new content in namespace %s because it is being terminated", a.Namespace))
-	var status *apierrors.StatusError
-	if errors.As(err, &status) {
+	if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
 		status.ErrStatus.Details.Causes = append(status.ErrStatus.Details.Causes, metav1.StatusCause{
 			Type:    corev1.NamespaceTerminatingCause,
 			Message: fmt.Sprintf("namespace %s is being terminated", a.Namespace),

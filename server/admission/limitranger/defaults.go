@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // annotation tells users which values were set.
@@ -39,10 +40,7 @@ func setDefaults(r *corev1.LimitRange, pod *corev1.Pod) {
 	if len(notes) == 0 {
 		return
 	}
-	if pod.Annotations == nil {
-		pod.Annotations = map[string]string{}
-	}
-	pod.Annotations[annotation] = "LimitRanger plugin set: " + strings.Join(notes, "; ")
+	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, annotation, "LimitRanger plugin set: "+strings.Join(notes, "; "))
 }
 
 // fill adds missing values to list and returns the names of the added resources.

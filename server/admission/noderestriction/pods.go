@@ -1,6 +1,7 @@
 package noderestriction
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -143,10 +144,7 @@ func (p *Plugin) evict(w write) error {
 	if !ok {
 		return w.unexpectedType(w.Object)
 	}
-	name := w.Name
-	if name == "" {
-		name = eviction.Name
-	}
+	name := cmp.Or(w.Name, eviction.Name)
 	if name == "" {
 		return w.refuse("could not determine pod from request data")
 	}

@@ -3,6 +3,7 @@
 package priority
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -58,12 +59,8 @@ func keepPriority(pod *corev1.Pod, obj any) {
 	if !ok {
 		return
 	}
-	if pod.Spec.Priority == nil {
-		pod.Spec.Priority = old.Spec.Priority
-	}
-	if pod.Spec.PreemptionPolicy == nil {
-		pod.Spec.PreemptionPolicy = old.Spec.PreemptionPolicy
-	}
+	pod.Spec.Priority = cmp.Or(pod.Spec.Priority, old.Spec.Priority)
+	pod.Spec.PreemptionPolicy = cmp.Or(pod.Spec.PreemptionPolicy, old.Spec.PreemptionPolicy)
 }
 
 func (p *Plugin) resolve(ctx context.Context, a *admission.Attributes, pod *corev1.Pod) error {

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/nodeutil"
 	"skiff/server/admission"
 	"skiff/server/admission/podrefs"
@@ -156,10 +157,8 @@ func (p *Plugin) find(ctx context.Context, namespace, name string) (*corev1.Serv
 		if name != DefaultName || i == len(retryDelays) {
 			return nil, apierrors.NewNotFound(schema.GroupResource{Resource: "serviceaccount"}, name)
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retryDelays[i]*time.Millisecond) {
 			return nil, ctx.Err()
-		case <-time.After(retryDelays[i] * time.Millisecond):
 		}
 	}
 }

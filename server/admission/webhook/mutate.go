@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -128,9 +129,7 @@ func patched(obj runtime.Object, patch jsonpatch.Patch) (runtime.Object, error) 
 // kindOf returns the kind of an object. Missing parts come from other.
 func kindOf(obj runtime.Object, other schema.GroupVersionKind) schema.GroupVersionKind {
 	kind := obj.GetObjectKind().GroupVersionKind()
-	if kind.Kind == "" {
-		kind.Kind = other.Kind
-	}
+	kind.Kind = cmp.Or(kind.Kind, other.Kind)
 	if kind.GroupVersion().Empty() {
 		kind.Group, kind.Version = other.Group, other.Version
 	}

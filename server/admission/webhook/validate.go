@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -38,12 +39,7 @@ func (v *Validating) Validate(ctx context.Context, a *admission.Attributes) erro
 			warn(w, answer)
 		}
 	}
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(errs...)
 }
 
 // invocations returns the matching hooks, and converts the objects to the versions that they

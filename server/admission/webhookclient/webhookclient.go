@@ -22,6 +22,7 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/utils/ptr"
 )
 
 const (
@@ -70,18 +71,13 @@ func New(c *admissionv1.WebhookClientConfig, services Services) (*Client, error)
 	s := c.Service
 	switch {
 	case s != nil:
-		port := int32(defaultPort)
-		if s.Port != nil {
-			port = *s.Port
-		}
+		port := ptr.Deref(s.Port, int32(defaultPort))
 		conf.ServerName = s.Name + "." + s.Namespace + ".svc"
 		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return services.DialService(ctx, s.Namespace, s.Name, port)
 		}
 		u := url.URL{Scheme: "https", Host: net.JoinHostPort(conf.ServerName, strconv.Itoa(int(port)))}
-		if s.Path != nil {
-			u.Path = *s.Path
-		}
+		u.Path = ptr.Deref(s.Path, u.Path)
 		return &Client{client, u}, nil
 	case c.URL == nil:
 		return nil, errors.New("webhook configuration must have either service or URL")

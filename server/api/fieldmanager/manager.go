@@ -9,6 +9,7 @@
 package fieldmanager
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
@@ -169,9 +170,7 @@ func (b *builder) changes(root scope, t *typeconverter.Type, live, obj runtime.O
 
 // entryOf returns the entry of a write. It adds an empty one if there is none.
 func (m Manager) entryOf(entries []entry, manager string, op metav1.ManagedFieldsOperationType, apiVersion string) ([]entry, *entry) {
-	if manager == "" {
-		manager = "unknown"
-	}
+	manager = cmp.Or(manager, "unknown")
 	for i, e := range entries {
 		if e.Manager == manager && e.Operation == op && e.Subresource == m.Subresource {
 			return entries, &entries[i]

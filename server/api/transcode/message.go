@@ -8,6 +8,7 @@
 package transcode
 
 import (
+	"cmp"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -137,9 +138,7 @@ func fieldOf(parent reflect.Type, in reflect.StructField) field {
 		// Whether and where JSON has the field depends on its Go value.
 		f.kind, f.omitEmpty = kindUnsupported, false
 	}
-	if name == "" {
-		name = in.Name
-	}
+	name = cmp.Or(name, in.Name)
 	if !inline {
 		f.key = `,"` + name + `":`
 	}

@@ -1,6 +1,7 @@
 package typeconverter
 
 import (
+	"cmp"
 	_ "embed" // markers.txt
 	"encoding/json"
 	"reflect"
@@ -111,9 +112,7 @@ func appendFields(fields []Field, t reflect.Type, index []int) []Field {
 		case name == "" && f.Anonymous:
 			fields = appendFields(fields, f.Type, index)
 		default:
-			if name == "" {
-				name = f.Name
-			}
+			name = cmp.Or(name, f.Name)
 			fields = append(fields, Field{
 				Name: name, Type: ofGo(f.Type), Index: index,
 				OmitEmpty: strings.Contains(options, "omitempty"), OmitZero: strings.Contains(options, "omitzero"),

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/kube-openapi/pkg/schemaconv"
 	"k8s.io/kube-openapi/pkg/validation/spec"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/structured-merge-diff/v6/schema"
 )
 
@@ -45,9 +46,7 @@ func ofRef(ref schema.TypeRef, s *spec.Schema) *Type {
 		return stringType
 	}
 	t := &Type{}
-	if atom.Scalar != nil {
-		t.Scalar = *atom.Scalar
-	}
+	t.Scalar = ptr.Deref(atom.Scalar, t.Scalar)
 	if l := atom.List; l != nil {
 		var items *spec.Schema
 		if s.Items != nil {

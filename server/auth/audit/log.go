@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,9 +59,7 @@ func (c *Config) Validate() (errs []error) {
 	atLeast(0, c.MaxSize, "audit-log-maxsize")
 	atLeast(0, c.MaxBackups, "audit-log-maxbackup")
 	atLeast(0, c.MaxAge, "audit-log-maxage")
-	if c.Format == "" {
-		c.Format = formatJSON
-	}
+	c.Format = cmp.Or(c.Format, formatJSON)
 	if !slices.Contains(Formats, c.Format) {
 		errs = append(errs, fmt.Errorf("audit-log-format: unknown format %q, use %s", c.Format, strings.Join(Formats, " or ")))
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"strings"
 
@@ -49,10 +48,7 @@ func (m *Manager) handoverIdentity() (id string, _ *age.X25519Identity, _ error)
 }
 
 func (m *Manager) removeHandoverIdentity() error {
-	if err := os.Remove(m.cfg.PKI.HandoverFile()); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return atomicfile.Remove(m.cfg.PKI.HandoverFile())
 }
 
 // handOver returns the operation that stores the secret for the owners of some public keys.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/internal/host/wallclock"
 	"skiff/internal/pki"
 	"skiff/store"
@@ -58,10 +59,7 @@ func (m *Manager) Generation() int64 { return m.generation.Load() }
 
 // Trigger makes Run check everything now, for example after a change of this server's names.
 func (m *Manager) Trigger() {
-	select {
-	case m.look <- struct{}{}:
-	default: // a check is already pending
-	}
+	chans.Notify(m.look)
 }
 
 const (
@@ -82,17 +80,10 @@ func (m *Manager) Run(ctx context.Context) error {
 			if m.CheckNotReplacing() != nil {
 				pause = concludePause // the steps close the connections between servers, and pods wait
 			}
-			sleep(ctx, pause)
+			chans.Sleep(ctx, pause)
 		}
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // follow carries out rotations until an error occurs or ctx ends.

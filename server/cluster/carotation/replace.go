@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/internal/pki"
 	"skiff/store"
 )
@@ -115,7 +116,7 @@ const concludePause = 200 * time.Millisecond
 // each change of the CAs. When no server accepts the old keys any more, it calls revoke, which deletes the credentials
 // in the store, and then it ends the lockdown. revoke may be called again.
 func (m *Manager) Conclude(ctx context.Context, revoke func(context.Context) error) {
-	for failed := ""; ctx.Err() == nil && m.cfg.PKI.Lockdown() == pki.Locked; sleep(ctx, concludePause) {
+	for failed := ""; ctx.Err() == nil && m.cfg.PKI.Lockdown() == pki.Locked; chans.Sleep(ctx, concludePause) {
 		if err := m.conclude(ctx, revoke); err != nil && ctx.Err() == nil && err.Error() != failed {
 			failed = err.Error()
 			m.cfg.Logger.Warn("cannot finish the replacement of the keys yet, retrying", "err", err)

@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/client-go/kubernetes"
 
+	"skiff/internal/chans"
 	"skiff/internal/pki"
 )
 
@@ -47,10 +48,7 @@ func (s *ServerJoinToken) Refresh() error {
 		return err
 	}
 	s.current.Store(&token)
-	select {
-	case s.replaced <- struct{}{}:
-	default: // a notification is already pending
-	}
+	chans.Notify(s.replaced)
 	return nil
 }
 

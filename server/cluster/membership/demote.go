@@ -9,10 +9,10 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"skiff/internal/chans"
 	"skiff/server/api/adminapi"
 )
 
@@ -127,10 +127,8 @@ func (l *Leaver) awaitLeader(ctx context.Context) error {
 				return nil
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retryInterval) {
 			return fmt.Errorf("the servers elect no leader: %w", ctx.Err())
-		case <-time.After(retryInterval):
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
+	"skiff/internal/chans"
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/hostnet"
 	"skiff/internal/kube/apiclient"
@@ -205,10 +206,8 @@ func mayPass(err error) bool {
 // retry removes the server after an error that may pass. If ctx ends first, it returns the last error.
 func (l *Leaver) retry(ctx context.Context, last error) (Removal, error) {
 	for {
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retryInterval) {
 			return Removal{}, last
-		case <-time.After(retryInterval):
 		}
 		removal, err := l.removeThroughOthers(ctx)
 		switch {

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/informers"
 	"skiff/internal/protocol/networkpolicy"
 )
@@ -111,10 +112,7 @@ func (f *Feed) Run(ctx context.Context) error {
 }
 
 func (f *Feed) signal() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(f.wake)
 }
 
 // sync adds all pending changes to the log at once. So a node never has a policy without its peers.

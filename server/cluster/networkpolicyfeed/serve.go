@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apiserver/pkg/endpoints/request"
 
+	"skiff/internal/chans"
 	"skiff/internal/protocol/networkpolicy"
 )
 
@@ -77,12 +78,7 @@ func (f *Feed) awaitReady(r *http.Request) bool {
 	case <-r.Context().Done():
 		return false
 	}
-	select {
-	case <-f.done:
-		return false
-	default:
-		return true
-	}
+	return !chans.IsClosed(f.done)
 }
 
 // write encodes an update without a copy of all objects, which every node would need at the same time. Keys

@@ -328,10 +328,7 @@ func (p *syncState) newJob(name string, at time.Time) *batchv1.Job {
 		},
 		Spec: template.Spec,
 	}
-	if j.Annotations == nil {
-		j.Annotations = map[string]string{}
-	}
-	j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = at.In(zone).Format(time.RFC3339)
+	metav1.SetMetaDataAnnotation(&j.ObjectMeta, batchv1.CronJobScheduledTimestampAnnotation, at.In(zone).Format(time.RFC3339))
 	return j
 }
 

@@ -1,6 +1,8 @@
 package daemonset
 
 import (
+	"maps"
+
 	corev1 "k8s.io/api/core/v1"
 )
 
@@ -29,9 +31,7 @@ func (d *syncState) rollingUpdate() {
 	lists := map[string][]*corev1.Pod{}
 	fits := map[string]nodeFit{}
 	desired := 0
-	for name, list := range d.byNode {
-		lists[name] = list
-	}
+	maps.Copy(lists, d.byNode)
 	for _, n := range d.nodes {
 		f := nodeShouldRunDaemonPod(d.set, n)
 		fits[n.Name] = f

@@ -7,6 +7,7 @@
 package deployment
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,7 +16,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
@@ -71,10 +71,7 @@ func (r *reconciler) podGone(old, new *corev1.Pod, enqueue func(string)) {
 	if new != nil && !pods.IsTerminal(new) {
 		return
 	}
-	pod := new
-	if pod == nil {
-		pod = old
-	}
+	pod := cmp.Or(new, old)
 	ref := metav1.GetControllerOfNoCopy(pod)
 	if ref == nil || ref.Kind != "ReplicaSet" {
 		return
@@ -100,11 +97,8 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 		return reconcile.Result{}, err
 	}
 	cached, err := r.deployments.Deployments(ns).Get(name)
-	if apierrors.IsNotFound(err) {
-		return reconcile.Result{}, nil
-	}
 	if err != nil {
-		return reconcile.Result{}, err
+		return reconcile.Result{}, reconcile.IgnoreNotFound(err)
 	}
 	ro := &rollout{reconciler: r, d: cached.DeepCopy(), now: metav1.NewTime(r.clock.Now())}
 	if apiequality.Semantic.DeepEqual(ro.d.Spec.Selector, &metav1.LabelSelector{}) {

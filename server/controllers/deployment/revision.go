@@ -93,10 +93,7 @@ func (ro *rollout) setRevision(rev string) {
 	if ro.d.Annotations[annRevision] == rev || rev == "" {
 		return
 	}
-	if ro.d.Annotations == nil {
-		ro.d.Annotations = map[string]string{}
-	}
-	ro.d.Annotations[annRevision] = rev
+	metav1.SetMetaDataAnnotation(&ro.d.ObjectMeta, annRevision, rev)
 }
 
 // annotate copies the Deployment's annotations to a ReplicaSet and sets its revision. It reports
@@ -198,10 +195,7 @@ func (ro *rollout) existing(ctx context.Context, name string, exists error) (*ap
 func (ro *rollout) newSet() *appsv1.ReplicaSet {
 	template := *ro.d.Spec.Template.DeepCopy()
 	hash := pods.ComputeHash(&template, ro.d.Status.CollisionCount)
-	if template.Labels == nil {
-		template.Labels = map[string]string{}
-	}
-	template.Labels[appsv1.DefaultDeploymentUniqueLabelKey] = hash
+	metav1.SetMetaDataLabel(&template.ObjectMeta, appsv1.DefaultDeploymentUniqueLabelKey, hash)
 	selector := ro.d.Spec.Selector.DeepCopy()
 	if selector.MatchLabels == nil {
 		selector.MatchLabels = map[string]string{}

@@ -4,6 +4,7 @@
 package devicetainteviction
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -142,9 +143,7 @@ func (r *reconciler) onClaim(old, new *resourcev1.ResourceClaim, enqueue func(st
 
 // onSlice also reacts to slices without taints, which may make others of their pool outdated.
 func (r *reconciler) onSlice(old, new *resourcev1.ResourceSlice, enqueue func(string)) {
-	if new == nil {
-		new = old
-	}
+	new = cmp.Or(new, old)
 	enqueueConsumers(reconcile.ByIndex[resourcev1.ResourceClaim](r.claimIndex, byPool, poolsOfSlice(new)[0]), enqueue)
 }
 
@@ -152,9 +151,7 @@ func (r *reconciler) onRule(old, new *resourcev1.DeviceTaintRule, enqueue func(s
 	if old != nil && new != nil && old.UID == new.UID && old.Generation == new.Generation {
 		return
 	}
-	if new == nil {
-		new = old
-	}
+	new = cmp.Or(new, old)
 	// The rule comes first, so that its status tells of the pods before they are evicted.
 	enqueue(rulePrefix + new.Name)
 	enqueueConsumers(r.allClaims(), enqueue)

@@ -31,6 +31,7 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
+	"skiff/internal/chans"
 	"skiff/server/controllers/reconcile"
 )
 
@@ -105,13 +106,6 @@ type collector struct {
 	rediscover, used chan struct{}
 }
 
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // resource is a resource found by discovery.
 type resource struct {
 	gvr        schema.GroupVersionResource
@@ -156,7 +150,7 @@ func (c *collector) run(ctx context.Context, enqueue reconcile.Enqueue) error {
 		case <-wake:
 		case <-c.used:
 		case <-c.DiscoveryChanged:
-			signal(c.rediscover)
+			chans.Notify(c.rediscover)
 		case <-c.rediscover:
 			// Definitions come in large numbers. They must not postpone the discovery forever.
 			if !soon {

@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
+	"skiff/internal/chans"
 	"skiff/server/controllers/reconcile"
 )
 
@@ -89,7 +90,7 @@ func (m *monitor) Resync() error { return nil }
 func (m *monitor) rediscover() {
 	gr := m.res.gvr.GroupResource().String()
 	if gr == "customresourcedefinitions.apiextensions.k8s.io" || gr == "apiservices.apiregistration.k8s.io" {
-		signal(m.c.rediscover)
+		chans.Notify(m.c.rediscover)
 	}
 }
 
@@ -106,7 +107,7 @@ func (m *monitor) run(ctx context.Context) {
 	backoff := wait.Backoff{Duration: 800 * time.Millisecond, Factor: 2, Jitter: 1, Cap: 30 * time.Second, Steps: math.MaxInt32}
 	_ = backoff.DelayWithReset(clock.RealClock{}, 2*time.Minute).Until(ctx, true, true, func(ctx context.Context) (bool, error) {
 		if err := r.ListAndWatchWithContext(ctx); apierrors.IsNotFound(err) {
-			signal(m.c.rediscover)
+			chans.Notify(m.c.rediscover)
 		} else if err != nil && ctx.Err() == nil {
 			cache.DefaultWatchErrorHandler(ctx, r, err)
 		}

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/metadata"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/chans"
 	"skiff/server/controllers/reconcile"
 )
 
@@ -61,7 +62,7 @@ func (c *collector) hasSynced(ctx context.Context) bool {
 		return false
 	}
 	if firsts > c.firsts { // a dependent may be the first object of its resource
-		signal(c.used)
+		chans.Notify(c.used)
 		return false
 	}
 	for _, m := range c.monitors {

@@ -9,6 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
+
+	"skiff/internal/texts"
 )
 
 const (
@@ -86,9 +88,5 @@ func addressType(a netip.Addr) discoveryv1.AddressType {
 func sliceName(a netip.Addr) string { return Name + "-" + strings.ToLower(string(addressType(a))) }
 
 func addressStrings(addresses []netip.Addr) []string {
-	list := make([]string, len(addresses))
-	for i, a := range addresses {
-		list[i] = a.String()
-	}
-	return list
+	return texts.Of(addresses)
 }

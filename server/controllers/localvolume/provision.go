@@ -197,8 +197,7 @@ func (r *reconciler) source(claim *corev1.PersistentVolumeClaim, node *corev1.No
 // not provide it.
 func (r *reconciler) failed(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, cause error) (reconcile.Result, error) {
 	r.events.Eventf(volumeapi.ClaimRef(claim), corev1.EventTypeWarning, "ProvisioningFailed", "failed to provision volume with StorageClass %q: %v", class.Name, cause)
-	var hopeless hopelessError
-	if errors.As(cause, &hopeless) {
+	if _, ok := errors.AsType[hopelessError](cause); ok {
 		return reconcile.Result{}, nil
 	}
 	if status := volumeapi.StatusOf(cause); status == 0 {

@@ -50,8 +50,7 @@ func (f *findings) conditions() []corev1.NamespaceCondition {
 	}
 	if f.discovery != nil {
 		msg := f.discovery.Error()
-		var groups *discovery.ErrGroupDiscoveryFailed
-		if errors.As(f.discovery, &groups) {
+		if groups, ok := errors.AsType[*discovery.ErrGroupDiscoveryFailed](f.discovery); ok {
 			msg = fmt.Sprintf("Discovery failed for some groups, %d failing: %v", len(groups.Groups), f.discovery)
 		}
 		fail(0, "DiscoveryFailed", msg)

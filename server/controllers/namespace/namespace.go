@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -49,12 +50,7 @@ func New(client kubernetes.Interface, meta metadata.Interface, f informers.Facto
 }
 
 func hasFinalizer(ns *corev1.Namespace) bool {
-	for _, f := range ns.Spec.Finalizers {
-		if f == corev1.FinalizerKubernetes {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(ns.Spec.Finalizers, corev1.FinalizerKubernetes)
 }
 
 type reconciler struct {

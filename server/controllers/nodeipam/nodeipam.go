@@ -30,6 +30,7 @@ import (
 	"k8s.io/client-go/tools/record"
 
 	"skiff/internal/kube/informers"
+	"skiff/internal/texts"
 	"skiff/server/controllers/reconcile"
 )
 
@@ -169,10 +170,7 @@ func (r *reconciler) allocate(ctx context.Context, node *corev1.Node) error {
 			prefixes = append(prefixes, p)
 		}
 	}
-	cidrs := make([]string, len(prefixes))
-	for i, p := range prefixes {
-		cidrs[i] = p.String()
-	}
+	cidrs := texts.Of(prefixes)
 	patch, err := json.Marshal(map[string]any{
 		"metadata": map[string]any{"uid": node.UID},
 		"spec":     map[string]any{"podCIDR": cidrs[0], "podCIDRs": cidrs},

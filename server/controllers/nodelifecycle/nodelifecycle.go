@@ -8,6 +8,7 @@
 package nodelifecycle
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -19,7 +20,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
-	coordinationlisters "k8s.io/client-go/listers/coordination/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
@@ -42,18 +42,14 @@ type Config struct {
 
 // New returns the controller. Its keys are node names.
 func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, clk clock.PassiveClock, cfg Config) (reconcile.Controller, error) {
-	if cfg.NodeMonitorGracePeriod == 0 {
-		cfg.NodeMonitorGracePeriod = 40 * time.Second
-	}
-	if cfg.NodeStartupGracePeriod == 0 {
-		cfg.NodeStartupGracePeriod = time.Minute
-	}
+	cfg.NodeMonitorGracePeriod = cmp.Or(cfg.NodeMonitorGracePeriod, 40*time.Second)
+	cfg.NodeStartupGracePeriod = cmp.Or(cfg.NodeStartupGracePeriod, time.Minute)
 	node, pod, lease := f.Nodes(), f.Pods(), f.Leases()
 	if err := pods.AddIndexers(pod.Informer()); err != nil {
 		return reconcile.Controller{}, err
 	}
 	r := &reconciler{
-		Config: cfg, client: client, events: events, clock: clk, nodes: node.Lister(), leases: lease.Lister(),
+		Config: cfg, client: client, events: events, clock: clk, nodes: node.Lister(),
 		pods: pod.Informer().GetIndexer(), heartbeats: map[string]heartbeat{},
 	}
 	return reconcile.Controller{
@@ -72,7 +68,6 @@ type reconciler struct {
 	events record.EventRecorder
 	clock  clock.PassiveClock
 	nodes  corelisters.NodeLister
-	leases coordinationlisters.LeaseLister
 	pods   cache.Indexer
 
 	mu         sync.Mutex
@@ -163,11 +158,8 @@ func (r *reconciler) onPod(_, new *corev1.Pod, enqueue func(string)) {
 // Reconcile implements reconcile.Reconciler.
 func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Result, error) {
 	node, err := r.nodes.Get(key)
-	if apierrors.IsNotFound(err) {
-		return reconcile.Result{}, nil
-	}
 	if err != nil {
-		return reconcile.Result{}, err
+		return reconcile.Result{}, reconcile.IgnoreNotFound(err)
 	}
 	again, node, err := r.checkHealth(ctx, node.DeepCopy())
 	if err != nil {

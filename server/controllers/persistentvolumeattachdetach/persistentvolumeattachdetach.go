@@ -11,6 +11,7 @@
 package persistentvolumeattachdetach
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -100,10 +101,7 @@ func (r *reconciler) onVolume(_, new *corev1.PersistentVolume, _ func(string)) {
 
 // onPod looks at a node if the volumes that it needs may have changed.
 func onPod(old, new *corev1.Pod, enqueue func(string)) {
-	p := new
-	if p == nil {
-		p = old
-	}
+	p := cmp.Or(new, old)
 	if p.Spec.NodeName == "" || new != nil && old != nil && old.Spec.NodeName == new.Spec.NodeName && isDone(old) == isDone(new) {
 		return
 	}

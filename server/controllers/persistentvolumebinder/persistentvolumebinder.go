@@ -11,6 +11,7 @@
 package persistentvolumebinder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -107,10 +108,7 @@ func get[T any](ix cache.Indexer, key string) *T {
 func claimKey(ref *corev1.ObjectReference) string { return ref.Namespace + "/" + ref.Name }
 
 func (r *reconciler) onClaim(old, new *corev1.PersistentVolumeClaim, enqueue func(string)) {
-	c := new
-	if c == nil {
-		c = old
-	}
+	c := cmp.Or(new, old)
 	enqueue(reconcile.Key(c))
 	if new != nil && (old == nil || old.Spec.VolumeName == new.Spec.VolumeName) {
 		return
@@ -128,9 +126,7 @@ func (r *reconciler) onVolume(old, new *corev1.PersistentVolume, enqueue func(st
 			enqueue(claimKey(v.Spec.ClaimRef))
 		}
 	}
-	if new == nil {
-		new = old
-	}
+	new = cmp.Or(new, old)
 	enqueue(new.Name)
 	r.enqueuePending(requesting(new.Name), enqueue)
 }
@@ -151,9 +147,7 @@ func (r *reconciler) onPod(old, new *corev1.Pod, enqueue func(string)) {
 	if old == nil {
 		r.enqueueClaims(new, enqueue)
 	}
-	if new == nil {
-		new = old
-	}
+	new = cmp.Or(new, old)
 	if name, ok := recycledBy(new); ok {
 		enqueue(name)
 	}

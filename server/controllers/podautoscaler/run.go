@@ -1,6 +1,7 @@
 package podautoscaler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,9 +92,7 @@ func (r *run) desired(ctx context.Context, t *Target) (desired int32, reason str
 	desired = r.limit(current, p.replicas, lowest)
 	if fromZero && desired < lowest {
 		desired = lowest
-		if reason == "" {
-			reason = "Current number of replicas below Spec.MinReplicas"
-		}
+		reason = cmp.Or(reason, "Current number of replicas below Spec.MinReplicas")
 	}
 	return desired, reason, statuses, true
 }

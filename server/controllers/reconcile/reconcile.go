@@ -20,6 +20,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,9 +120,7 @@ type Config struct {
 // Run runs the controllers until ctx is canceled and returns when all of them have stopped. It
 // returns an error if a Start function fails or if a controller has no name or no reconciler.
 func Run(ctx context.Context, cfg Config, controllers []Controller) error {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -22,9 +23,7 @@ type Source struct {
 // For returns a Source that enqueues the key of each changed object.
 func For(informer cache.SharedIndexInformer) Source {
 	return Source{Informer: informer, Keys: func(old, new any, enqueue func(string)) {
-		if new == nil {
-			new = old
-		}
+		new = cmp.Or(new, old)
 		if o, ok := new.(metav1.Object); ok {
 			enqueue(Key(o))
 		}

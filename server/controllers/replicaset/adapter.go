@@ -13,6 +13,7 @@ import (
 	appslisters "k8s.io/client-go/listers/apps/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/utils/ptr"
 
 	"skiff/server/controllers/reconcile/controllerref"
 )
@@ -152,9 +153,7 @@ func asReplicaSet(rc *corev1.ReplicationController) *appsv1.ReplicaSet {
 		Replicas: rc.Spec.Replicas, MinReadySeconds: rc.Spec.MinReadySeconds,
 		Selector: &metav1.LabelSelector{MatchLabels: rc.Spec.Selector},
 	}}
-	if rc.Spec.Template != nil {
-		rs.Spec.Template = *rc.Spec.Template
-	}
+	rs.Spec.Template = ptr.Deref(rc.Spec.Template, rs.Spec.Template)
 	rs.Status = appsv1.ReplicaSetStatus{
 		Replicas: rc.Status.Replicas, FullyLabeledReplicas: rc.Status.FullyLabeledReplicas, ReadyReplicas: rc.Status.ReadyReplicas,
 		AvailableReplicas: rc.Status.AvailableReplicas, ObservedGeneration: rc.Status.ObservedGeneration,

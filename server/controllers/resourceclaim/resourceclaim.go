@@ -4,6 +4,7 @@
 package resourceclaim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -51,9 +52,7 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 			reconcile.Watch(pod, onPod),
 			reconcile.For(claims.Informer()),
 			reconcile.Watch(claims.Informer(), func(old, new *resourcev1.ResourceClaim, enqueue func(string)) {
-				if new == nil {
-					new = old
-				}
+				new = cmp.Or(new, old)
 				enqueuePods(byClaim, reconcile.Key(new), enqueue)
 			}),
 			reconcile.Watch(templates.Informer(), func(old, new *resourcev1.ResourceClaimTemplate, enqueue func(string)) {

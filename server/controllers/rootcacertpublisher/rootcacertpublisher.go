@@ -3,6 +3,7 @@
 package rootcacertpublisher
 
 import (
+	"cmp"
 	"context"
 	"maps"
 
@@ -38,9 +39,7 @@ func New(client kubernetes.Interface, f informers.Factory, ca func() []byte) rec
 		Sources: []reconcile.Source{
 			reconcile.For(ns.Informer()),
 			reconcile.Watch(own, func(old, new *corev1.ConfigMap, enqueue func(string)) {
-				if new == nil {
-					new = old
-				}
+				new = cmp.Or(new, old)
 				enqueue(new.Namespace)
 			}),
 		},
@@ -78,10 +77,7 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	default:
 		update := have.DeepCopy()
 		update.Data = data
-		if update.Annotations == nil {
-			update.Annotations = map[string]string{}
-		}
-		update.Annotations[annotation] = description
+		metav1.SetMetaDataAnnotation(&update.ObjectMeta, annotation, description)
 		_, err = r.client.CoreV1().ConfigMaps(key).Update(ctx, update, metav1.UpdateOptions{})
 	}
 	if apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) || apierrors.IsNotFound(err) || apierrors.IsAlreadyExists(err) {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	nodev1 "k8s.io/api/node/v1"
@@ -94,12 +95,7 @@ func changes(node *corev1.Node) map[string]any {
 }
 
 func hasHandler(node *corev1.Node, name string) bool {
-	for _, h := range node.Status.RuntimeHandlers {
-		if h.Name == name {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(node.Status.RuntimeHandlers, func(h corev1.NodeRuntimeHandler) bool { return h.Name == name })
 }
 
 func class(rt ociruntime.Runtime) *nodev1.RuntimeClass {

@@ -7,6 +7,7 @@ package serviceaccounttoken
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -57,10 +58,7 @@ func New(client kubernetes.Interface, f informers.Factory, cfg Config) reconcile
 		Sources: []reconcile.Source{
 			reconcile.For(own),
 			reconcile.Watch(accounts.Informer(), func(old, new *corev1.ServiceAccount, enqueue func(string)) {
-				sa := new
-				if sa == nil {
-					sa = old
-				}
+				sa := cmp.Or(new, old)
 				secrets, _ := own.GetIndexer().ByIndex(byAccount, reconcile.Key(sa)) // cannot fail, the index exists
 				for _, s := range secrets {
 					enqueue(reconcile.Key(s.(*corev1.Secret)))

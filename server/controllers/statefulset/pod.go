@@ -63,10 +63,7 @@ func (p *plan) newPod(n int) (*corev1.Pod, error) {
 }
 
 func (p *plan) updateIdentity(pod *corev1.Pod) {
-	if pod.Labels == nil {
-		pod.Labels = map[string]string{}
-	}
-	pod.Labels[appsv1.StatefulSetPodNameLabel] = pod.Name
+	metav1.SetMetaDataLabel(&pod.ObjectMeta, appsv1.StatefulSetPodNameLabel, pod.Name)
 	pod.Labels[appsv1.PodIndexLabel] = strconv.Itoa(ordinal(pod))
 }
 

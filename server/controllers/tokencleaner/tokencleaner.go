@@ -42,11 +42,8 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 		return reconcile.Result{}, err
 	}
 	s, err := r.secrets.Secrets(namespace).Get(name)
-	if apierrors.IsNotFound(err) {
-		return reconcile.Result{}, nil
-	}
 	if err != nil {
-		return reconcile.Result{}, err
+		return reconcile.Result{}, reconcile.IgnoreNotFound(err)
 	}
 	at, err := join.Expiration(s)
 	if err != nil || at.IsZero() {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 	batchlisters "k8s.io/client-go/listers/batch/v1"
@@ -54,22 +53,16 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 		return reconcile.Result{}, err
 	}
 	job, err := r.jobs.Jobs(ns).Get(name)
-	if apierrors.IsNotFound(err) {
-		return reconcile.Result{}, nil
-	}
 	if err != nil {
-		return reconcile.Result{}, err
+		return reconcile.Result{}, reconcile.IgnoreNotFound(err)
 	}
 	if left, ok := r.timeLeft(job); !ok || left > 0 {
 		return reconcile.Result{RequeueAfter: max(left, 0)}, nil
 	}
 	// The cache may be stale and the TTL may have been extended, so check the current job.
 	fresh, err := r.client.BatchV1().Jobs(ns).Get(ctx, name, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		return reconcile.Result{}, nil
-	}
 	if err != nil {
-		return reconcile.Result{}, err
+		return reconcile.Result{}, reconcile.IgnoreNotFound(err)
 	}
 	if left, ok := r.timeLeft(fresh); !ok || left > 0 {
 		return reconcile.Result{RequeueAfter: max(left, 0)}, nil

@@ -10,6 +10,8 @@ import (
 	apidiscoveryv2 "k8s.io/api/apidiscovery/v2"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -49,15 +51,7 @@ func newBackend(cfg Config, s *apiregistrationv1.APIService) *backend {
 
 func (b *backend) update(s *apiregistrationv1.APIService) {
 	b.service.Store(s)
-	signal(b.changed)
-}
-
-// signal sends a value, unless the receiver has not taken the previous one yet.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	chans.Notify(b.changed)
 }
 
 func (b *backend) available() bool {
@@ -129,7 +123,7 @@ func (b *backend) refresh(discoveryChanged chan<- struct{}) error {
 		return err
 	}
 	if old := b.resources.Swap(&resources); old == nil || !reflect.DeepEqual(*old, resources) {
-		signal(discoveryChanged)
+		chans.Notify(discoveryChanged)
 	}
 	return b.refreshOpenAPI(c)
 }

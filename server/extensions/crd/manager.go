@@ -1,6 +1,7 @@
 package crd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -223,9 +224,7 @@ func (m *Manager) serve(d, old *definition) *resource {
 }
 
 func (m *Manager) notify(d, old *definition) {
-	if d == nil {
-		d = old
-	}
+	d = cmp.Or(d, old)
 	for f := range m.observers {
 		if d != nil {
 			(*f)(d)

@@ -1,7 +1,6 @@
 package folder
 
 import (
-	"encoding/json"
 	"maps"
 	"path"
 	"path/filepath"
@@ -51,11 +50,7 @@ func loadMemory(dataDir, owner string) (m memory, ok bool) {
 }
 
 func (m *memory) save(dataDir string) error {
-	data, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteSync(filepath.Join(dataDir, datadir.SeenFile), data, 0o600)
+	return atomicfile.WriteJSON(filepath.Join(dataDir, datadir.SeenFile), m)
 }
 
 func (m *memory) clone() memory { return memory{m.Owner, maps.Clone(m.Files), m.Dirs} }

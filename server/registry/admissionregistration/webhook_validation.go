@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/cel"
 
+	"skiff/internal/texts"
 	"skiff/server/admission/matchcondition"
 	"skiff/server/registry/check"
 )
@@ -181,10 +182,7 @@ func validateSideEffects(c *admissionv1.SideEffectClass, opts webhookOptions, fl
 	if c != nil {
 		return check.Supported(*c, allowed, fld)
 	}
-	names := make([]string, len(allowed))
-	for i, a := range allowed {
-		names[i] = string(a)
-	}
+	names := texts.Plain(allowed)
 	return field.ErrorList{field.Required(fld, "must specify one of "+strings.Join(names, ", "))}
 }
 

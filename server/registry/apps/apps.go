@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 )
 
 // Group is the API group's name.
@@ -34,9 +35,7 @@ func newScale(meta *metav1.ObjectMeta, selector *metav1.LabelSelector, desired *
 		},
 		Status: autoscalingv1.ScaleStatus{Replicas: current, Selector: s.String()},
 	}
-	if desired != nil {
-		scale.Spec.Replicas = *desired
-	}
+	scale.Spec.Replicas = ptr.Deref(desired, scale.Spec.Replicas)
 	return scale, nil
 }
 

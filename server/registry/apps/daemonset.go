@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"strconv"
@@ -50,9 +51,7 @@ func DaemonSets() *registry.Resource {
 func defaultDaemonSet(d *appsv1.DaemonSet) {
 	defaults.PodTemplate(&d.Spec.Template)
 	s := &d.Spec.UpdateStrategy
-	if s.Type == "" {
-		s.Type = appsv1.RollingUpdateDaemonSetStrategyType
-	}
+	s.Type = cmp.Or(s.Type, appsv1.RollingUpdateDaemonSetStrategyType)
 	if s.Type == appsv1.RollingUpdateDaemonSetStrategyType {
 		defaults.Set(&s.RollingUpdate, appsv1.RollingUpdateDaemonSet{})
 		defaults.Set(&s.RollingUpdate.MaxUnavailable, intstr.FromInt32(1))

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -60,13 +61,9 @@ func defaultDeployment(d *appsv1.Deployment) {
 	defaults.PodTemplate(&d.Spec.Template)
 	defaults.Set(&d.Spec.Replicas, 1)
 	s := &d.Spec.Strategy
-	if s.Type == "" {
-		s.Type = appsv1.RollingUpdateDeploymentStrategyType
-	}
+	s.Type = cmp.Or(s.Type, appsv1.RollingUpdateDeploymentStrategyType)
 	if s.Type == appsv1.RollingUpdateDeploymentStrategyType {
-		if s.RollingUpdate == nil {
-			s.RollingUpdate = &appsv1.RollingUpdateDeployment{}
-		}
+		s.RollingUpdate = cmp.Or(s.RollingUpdate, &appsv1.RollingUpdateDeployment{})
 		defaults.Set(&s.RollingUpdate.MaxUnavailable, intstr.FromString("25%"))
 		defaults.Set(&s.RollingUpdate.MaxSurge, intstr.FromString("25%"))
 	}

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -73,18 +74,12 @@ func StatefulSets() *registry.Resource {
 
 func defaultStatefulSet(s *appsv1.StatefulSet) {
 	defaults.PodTemplate(&s.Spec.Template)
-	if s.Spec.PodManagementPolicy == "" {
-		s.Spec.PodManagementPolicy = appsv1.OrderedReadyPodManagement
-	}
+	s.Spec.PodManagementPolicy = cmp.Or(s.Spec.PodManagementPolicy, appsv1.OrderedReadyPodManagement)
 	defaultStatefulSetStrategy(&s.Spec.UpdateStrategy)
 	defaults.Set(&s.Spec.PersistentVolumeClaimRetentionPolicy, appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{})
 	keep := s.Spec.PersistentVolumeClaimRetentionPolicy
-	if keep.WhenDeleted == "" {
-		keep.WhenDeleted = appsv1.RetainPersistentVolumeClaimRetentionPolicyType
-	}
-	if keep.WhenScaled == "" {
-		keep.WhenScaled = appsv1.RetainPersistentVolumeClaimRetentionPolicyType
-	}
+	keep.WhenDeleted = cmp.Or(keep.WhenDeleted, appsv1.RetainPersistentVolumeClaimRetentionPolicyType)
+	keep.WhenScaled = cmp.Or(keep.WhenScaled, appsv1.RetainPersistentVolumeClaimRetentionPolicyType)
 	defaults.Set(&s.Spec.Replicas, 1)
 	defaults.Set(&s.Spec.RevisionHistoryLimit, 10)
 	for i := range s.Spec.VolumeClaimTemplates {
@@ -118,9 +113,7 @@ func showClaimKinds(in registry.Object) (runtime.Object, error) {
 // version, which showClaimKinds restores.
 func defaultClaimTemplate(c *corev1.PersistentVolumeClaim) {
 	c.TypeMeta = metav1.TypeMeta{}
-	if c.Status.Phase == "" {
-		c.Status.Phase = corev1.ClaimPending
-	}
+	c.Status.Phase = cmp.Or(c.Status.Phase, corev1.ClaimPending)
 	defaults.ClaimSpec(&c.Spec)
 	defaults.ResourceList(c.Status.Capacity)
 	defaults.ResourceList(c.Status.AllocatedResources)

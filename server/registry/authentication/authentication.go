@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -28,8 +27,6 @@ type Deps struct {
 	Tokens authenticator.Request
 	// Audiences are the API server's own audiences, for reviews that specify none.
 	Audiences []string
-	// Now returns the current time. Nil means time.Now.
-	Now func() time.Time
 }
 
 // Resources returns the group's resources.
@@ -94,12 +91,8 @@ func (d Deps) reviewSelf(ctx context.Context, obj runtime.Object, _ *metav1.Crea
 	if !ok {
 		return nil, apierrors.NewBadRequest("no user present on request")
 	}
-	now := time.Now
-	if d.Now != nil {
-		now = d.Now
-	}
 	return &authenticationv1.SelfSubjectReview{
-		ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(now())},
+		ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.Now()},
 		Status:     authenticationv1.SelfSubjectReviewStatus{UserInfo: userInfo(u)},
 	}, nil
 }

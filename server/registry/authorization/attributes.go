@@ -1,6 +1,7 @@
 package authorization
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -35,9 +36,7 @@ func attributesOf(u user.Info, r *authorizationv1.ResourceAttributes, n *authori
 		APIGroup: r.Group, APIVersion: r.Version, Resource: r.Resource, Subresource: r.Subresource,
 		ResourceRequest: true,
 	}
-	if a.APIVersion == "" {
-		a.APIVersion = "*"
-	}
+	a.APIVersion = cmp.Or(a.APIVersion, "*")
 	if s := r.LabelSelector; s != nil {
 		a.LabelSelectorRequirements, a.LabelSelectorParsingErr = labelRequirements(s)
 	}

@@ -8,6 +8,7 @@ import (
 	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"skiff/internal/kube/quantity"
@@ -87,10 +88,7 @@ func carry(in *hpa, out *autoscalingv1.HorizontalPodAutoscaler, metrics []autosc
 		if err != nil {
 			return fmt.Errorf("encode annotation %s: %w", key, err)
 		}
-		if out.Annotations == nil {
-			out.Annotations = map[string]string{}
-		}
-		out.Annotations[key] = string(b)
+		metav1.SetMetaDataAnnotation(&out.ObjectMeta, key, string(b))
 		return nil
 	}
 	if len(metrics) > 0 {

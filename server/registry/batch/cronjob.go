@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -52,9 +53,7 @@ func defaultCronJob(c *batchv1.CronJob) {
 	// expect those of the pod template here.
 	defaults.PodTemplate(&c.Spec.JobTemplate.Spec.Template)
 	defaultFailurePolicy(c.Spec.JobTemplate.Spec.PodFailurePolicy)
-	if c.Spec.ConcurrencyPolicy == "" {
-		c.Spec.ConcurrencyPolicy = batchv1.AllowConcurrent
-	}
+	c.Spec.ConcurrencyPolicy = cmp.Or(c.Spec.ConcurrencyPolicy, batchv1.AllowConcurrent)
 	defaults.Set(&c.Spec.Suspend, false)
 	defaults.Set(&c.Spec.SuccessfulJobsHistoryLimit, 3)
 	defaults.Set(&c.Spec.FailedJobsHistoryLimit, 1)

@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -152,9 +153,7 @@ func generateSelector(j *batchv1.Job) {
 	for _, l := range []string{legacyControllerUIDLabel, batchv1.ControllerUidLabel} {
 		setMissing(template.Labels, l, string(j.UID))
 	}
-	if j.Spec.Selector == nil {
-		j.Spec.Selector = &metav1.LabelSelector{}
-	}
+	j.Spec.Selector = cmp.Or(j.Spec.Selector, &metav1.LabelSelector{})
 	if j.Spec.Selector.MatchLabels == nil {
 		j.Spec.Selector.MatchLabels = map[string]string{}
 	}

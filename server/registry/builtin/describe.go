@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,8 +69,5 @@ func scope(r *registry.Resource) string {
 }
 
 func subresourceKind(r *registry.Resource, s *registry.Subresource) string {
-	if s.Kind.Kind != "" {
-		return s.Kind.Kind
-	}
-	return r.Kind
+	return cmp.Or(s.Kind.Kind, r.Kind)
 }

@@ -3,6 +3,7 @@
 package certificates
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -26,20 +27,11 @@ const Group = certificatesv1.GroupName
 type Deps struct {
 	// Authorizer decides who may sign for a signer. Nil allows everyone.
 	Authorizer Authorizer
-	// Now returns the current time for conditions. Nil means time.Now.
-	Now func() time.Time
 }
 
 // Authorizer is the part of authorizer.Authorizer that this package needs.
 type Authorizer interface {
 	Authorize(ctx context.Context, a authorizer.Attributes) (authorizer.Decision, string, error)
-}
-
-func (d Deps) now() time.Time {
-	if d.Now == nil {
-		return time.Now()
-	}
-	return d.Now()
 }
 
 // CertificateSigningRequests returns the resource certificatesigningrequests.
@@ -80,7 +72,7 @@ func CertificateSigningRequests(d Deps) *registry.Resource {
 					c.Spec = old.Spec
 					keepConditions(c, old, certificatesv1.CertificateApproved)
 					keepConditions(c, old, certificatesv1.CertificateDenied)
-					stampConditions(c, old, metav1.NewTime(d.now()))
+					stampConditions(c, old, metav1.Now())
 				}),
 				ValidateUpdate:           registry.ValidateUpdate(validateCSRUpdate(updates{certificate: true})),
 				AllowUnconditionalUpdate: true,
@@ -88,7 +80,7 @@ func CertificateSigningRequests(d Deps) *registry.Resource {
 			{Name: "approval", Update: &registry.Strategy{
 				ResetFields: []string{"spec", "status.certificate"},
 				PrepareUpdate: registry.PrepareUpdate(func(_ context.Context, c, old *csr) {
-					stampConditions(c, old, metav1.NewTime(d.now()))
+					stampConditions(c, old, metav1.Now())
 					conditions := c.Status.Conditions
 					c.Spec, c.Status = old.Spec, old.Status
 					c.Status.Conditions = conditions
@@ -208,10 +200,7 @@ func ClusterTrustBundles() *registry.Resource {
 			table.String("SignerName", certificatesv1.ClusterTrustBundleSpec{}.SwaggerDoc()["signerName"]),
 		},
 		Cells: registry.Cells(func(b *bundle) []any {
-			signer := "<none>"
-			if b.Spec.SignerName != "" {
-				signer = b.Spec.SignerName
-			}
+			signer := cmp.Or(b.Spec.SignerName, "<none>")
 			return []any{b.Name, signer}
 		}),
 	}

@@ -35,7 +35,7 @@ var (
 )
 
 func (d Deps) validatePodRequestStatus(ctx context.Context, p, old *certificatesv1.PodCertificateRequest) field.ErrorList {
-	if errs := validatePodStatus(p, old, d.now()); len(errs) != 0 {
+	if errs := validatePodStatus(p, old, time.Now()); len(errs) != 0 {
 		return errs
 	}
 	if d.Authorizer == nil || apiequality.Semantic.DeepEqual(old.Status, p.Status) {

@@ -3,6 +3,7 @@
 package check
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -51,10 +52,8 @@ func OneOf[T ~string](v T, supported []T, fld *field.Path) field.ErrorList {
 
 // Supported checks that a value is one of the supported ones.
 func Supported[T ~string](v T, supported []T, fld *field.Path) field.ErrorList {
-	for _, s := range supported {
-		if v == s {
-			return nil
-		}
+	if slices.Contains(supported, v) {
+		return nil
 	}
 	return field.ErrorList{field.NotSupported(fld, v, supported)}
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"strings"
@@ -61,9 +62,7 @@ func Resources(d Deps) []*registry.Resource {
 	if d.NodePorts.Size == 0 {
 		d.NodePorts = PortRange{Base: 30000, Size: 2768}
 	}
-	if d.EventTTL == 0 {
-		d.EventTTL = time.Hour
-	}
+	d.EventTTL = cmp.Or(d.EventTTL, time.Hour)
 	list := []*registry.Resource{
 		componentStatuses(d),
 		configMaps(),

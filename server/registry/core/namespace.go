@@ -1,11 +1,13 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -24,9 +26,7 @@ func namespaces() *registry.Resource {
 	r.Strategy.ValidateName = apivalidation.ValidateNamespaceName
 	r.Strategy.Default = registry.Default(func(ns *corev1.Namespace) {
 		labelWithName(ns)
-		if ns.Status.Phase == "" {
-			ns.Status.Phase = corev1.NamespaceActive
-		}
+		ns.Status.Phase = cmp.Or(ns.Status.Phase, corev1.NamespaceActive)
 	})
 	r.Strategy.PrepareCreate = registry.Prepare(func(_ context.Context, ns *corev1.Namespace) {
 		labelWithName(ns) // the name may have been generated after defaulting
@@ -77,10 +77,7 @@ func labelWithName(ns *corev1.Namespace) {
 	if ns.Name == "" {
 		return
 	}
-	if ns.Labels == nil {
-		ns.Labels = map[string]string{}
-	}
-	ns.Labels[corev1.LabelMetadataName] = ns.Name
+	metav1.SetMetaDataLabel(&ns.ObjectMeta, corev1.LabelMetadataName, ns.Name)
 }
 
 func validateNamespaceFinalizers(ns *corev1.Namespace, at func(int) *field.Path) field.ErrorList {

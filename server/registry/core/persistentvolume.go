@@ -59,16 +59,10 @@ func persistentVolumes(d Deps) *registry.Resource {
 }
 
 func defaultVolume(v *corev1.PersistentVolume) {
-	if v.Status.Phase == "" {
-		v.Status.Phase = corev1.VolumePending
-	}
+	v.Status.Phase = cmp.Or(v.Status.Phase, corev1.VolumePending)
 	s := &v.Spec
-	if s.PersistentVolumeReclaimPolicy == "" {
-		s.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
-	}
-	if s.VolumeMode == nil {
-		s.VolumeMode = new(corev1.PersistentVolumeFilesystem)
-	}
+	s.PersistentVolumeReclaimPolicy = cmp.Or(s.PersistentVolumeReclaimPolicy, corev1.PersistentVolumeReclaimRetain)
+	defaults.Set(&s.VolumeMode, corev1.PersistentVolumeFilesystem)
 	defaults.ResourceList(s.Capacity)
 	defaults.HostPath(s.HostPath)
 	defaults.AzureDisk(s.AzureDisk)

@@ -26,9 +26,7 @@ func persistentVolumeClaims() *registry.Resource {
 	r := resourceOf[corev1.PersistentVolumeClaim, corev1.PersistentVolumeClaimList]("persistentvolumeclaims", "PersistentVolumeClaim", "pvc")
 	r.ReturnsDeleted = true
 	r.Strategy.Default = registry.Default(func(c *corev1.PersistentVolumeClaim) {
-		if c.Status.Phase == "" {
-			c.Status.Phase = corev1.ClaimPending
-		}
+		c.Status.Phase = cmp.Or(c.Status.Phase, corev1.ClaimPending)
 		defaults.ClaimSpec(&c.Spec)
 		defaults.ResourceList(c.Status.Capacity)
 		defaults.ResourceList(c.Status.AllocatedResources)
@@ -99,9 +97,7 @@ func claimOptions(old *corev1.PersistentVolumeClaim) podspec.ClaimOptions {
 func validateClaimUpdate(_ context.Context, c, old *corev1.PersistentVolumeClaim) field.ErrorList {
 	errs := podspec.ValidateClaimSpec(&c.Spec, path("spec"), claimOptions(old))
 	rest, before := c.DeepCopy(), old.DeepCopy()
-	if before.Spec.VolumeName == "" {
-		before.Spec.VolumeName = rest.Spec.VolumeName // set once, when the claim is bound
-	}
+	before.Spec.VolumeName = cmp.Or(before.Spec.VolumeName, rest.Spec.VolumeName) // set once, when the claim is bound
 	errs = append(errs, restOfClassUpdate(rest, before, c, old)...)
 	if c.Status.Phase == corev1.ClaimBound {
 		if rest.Spec.Resources.Requests != nil {

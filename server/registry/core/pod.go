@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -251,15 +252,11 @@ func preparePodStatus(_ context.Context, p, old *corev1.Pod) {
 	p.DeletionTimestamp = nil
 	p.OwnerReferences = old.OwnerReferences
 	s, before := &p.Status, &old.Status
-	if s.QOSClass == "" {
-		s.QOSClass = before.QOSClass
-	}
+	s.QOSClass = cmp.Or(s.QOSClass, before.QOSClass)
 	if s.ResourceClaimStatuses == nil {
 		s.ResourceClaimStatuses = before.ResourceClaimStatuses
 	}
-	if s.ExtendedResourceClaimStatus == nil {
-		s.ExtendedResourceClaimStatus = before.ExtendedResourceClaimStatus
-	}
+	s.ExtendedResourceClaimStatus = cmp.Or(s.ExtendedResourceClaimStatus, before.ExtendedResourceClaimStatus)
 	if s.NodeAllocatableResourceClaimStatuses == nil {
 		s.NodeAllocatableResourceClaimStatuses = before.NodeAllocatableResourceClaimStatuses
 	}
@@ -268,9 +265,7 @@ func preparePodStatus(_ context.Context, p, old *corev1.Pod) {
 }
 
 func keepObservedGeneration(s, old *corev1.PodStatus) {
-	if s.ObservedGeneration == 0 {
-		s.ObservedGeneration = old.ObservedGeneration
-	}
+	s.ObservedGeneration = cmp.Or(s.ObservedGeneration, old.ObservedGeneration)
 	// There may be several conditions of one type, so match them in order.
 	before := map[corev1.PodConditionType][]int64{}
 	for _, c := range old.Conditions {

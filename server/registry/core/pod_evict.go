@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -124,9 +125,7 @@ func (e *eviction) unprotected(ctx context.Context) (pod *corev1.Pod, done bool,
 
 func atVersion(opts *metav1.DeleteOptions, version string) *metav1.DeleteOptions {
 	opts = opts.DeepCopy()
-	if opts.Preconditions == nil {
-		opts.Preconditions = &metav1.Preconditions{}
-	}
+	opts.Preconditions = cmp.Or(opts.Preconditions, &metav1.Preconditions{})
 	opts.Preconditions.ResourceVersion = &version
 	return opts
 }
@@ -268,9 +267,7 @@ func budgetMessage(b *policyv1.PodDisruptionBudget) string {
 }
 
 func withCause(err *apierrors.StatusError, message string) error {
-	if err.ErrStatus.Details == nil {
-		err.ErrStatus.Details = &metav1.StatusDetails{}
-	}
+	err.ErrStatus.Details = cmp.Or(err.ErrStatus.Details, &metav1.StatusDetails{})
 	err.ErrStatus.Details.Causes = append(err.ErrStatus.Details.Causes, metav1.StatusCause{Type: policyv1.DisruptionBudgetCause, Message: message})
 	return err
 }

@@ -79,9 +79,7 @@ func controllerScale(obj registry.Object) (*autoscalingv1.Scale, error) {
 		},
 		Status: autoscalingv1.ScaleStatus{Replicas: c.Status.Replicas, Selector: labels.SelectorFromSet(c.Spec.Selector).String()},
 	}
-	if c.Spec.Replicas != nil {
-		scale.Spec.Replicas = *c.Spec.Replicas
-	}
+	scale.Spec.Replicas = ptr.Deref(c.Spec.Replicas, scale.Spec.Replicas)
 	return scale, nil
 }
 
@@ -98,9 +96,7 @@ func defaultController(c *corev1.ReplicationController) {
 		}
 		defaults.PodTemplate(t)
 	}
-	if c.Spec.Replicas == nil {
-		c.Spec.Replicas = new(int32(1))
-	}
+	defaults.Set(&c.Spec.Replicas, int32(1))
 }
 
 func validateController(c *corev1.ReplicationController, opts podspec.Options) field.ErrorList {

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"skiff/internal/kube/defaults"
 	"skiff/server/registry"
 	"skiff/server/registry/table"
 )
@@ -74,18 +75,12 @@ func services(d Deps) *registry.Resource {
 
 func defaultService(s *corev1.Service) {
 	spec := &s.Spec
-	if spec.SessionAffinity == "" {
-		spec.SessionAffinity = corev1.ServiceAffinityNone
-	}
+	spec.SessionAffinity = cmp.Or(spec.SessionAffinity, corev1.ServiceAffinityNone)
 	defaultAffinity(spec)
-	if spec.Type == "" {
-		spec.Type = corev1.ServiceTypeClusterIP
-	}
+	spec.Type = cmp.Or(spec.Type, corev1.ServiceTypeClusterIP)
 	for i := range spec.Ports {
 		p := &spec.Ports[i]
-		if p.Protocol == "" {
-			p.Protocol = corev1.ProtocolTCP
-		}
+		p.Protocol = cmp.Or(p.Protocol, corev1.ProtocolTCP)
 		if p.TargetPort == intstr.FromInt32(0) || p.TargetPort == intstr.FromString("") {
 			p.TargetPort = intstr.FromInt32(p.Port)
 		}
@@ -102,9 +97,7 @@ func defaultService(s *corev1.Service) {
 	if spec.Type != corev1.ServiceTypeLoadBalancer {
 		return
 	}
-	if spec.AllocateLoadBalancerNodePorts == nil {
-		spec.AllocateLoadBalancerNodePorts = new(true)
-	}
+	defaults.Set(&spec.AllocateLoadBalancerNodePorts, true)
 	for i := range s.Status.LoadBalancer.Ingress {
 		if ingress := &s.Status.LoadBalancer.Ingress[i]; ingress.IP != "" && ingress.IPMode == nil {
 			ingress.IPMode = new(corev1.LoadBalancerIPModeVIP)

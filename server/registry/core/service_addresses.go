@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	netutils "k8s.io/utils/net"
+	"k8s.io/utils/ptr"
 
 	"skiff/server/registry/podspec"
 )
@@ -106,7 +107,7 @@ const notOnceSet = "may not change once set"
 func validateServiceChange(s, old *corev1.Service) field.ErrorList {
 	errs := append(validateAddressChange(&s.Spec, &old.Spec), validateFamilyChange(&s.Spec, &old.Spec)...)
 	before, now := old.Spec.LoadBalancerClass, s.Spec.LoadBalancerClass
-	if old.Spec.Type == corev1.ServiceTypeLoadBalancer && s.Spec.Type == corev1.ServiceTypeLoadBalancer && !samePointer(before, now) {
+	if old.Spec.Type == corev1.ServiceTypeLoadBalancer && s.Spec.Type == corev1.ServiceTypeLoadBalancer && !ptr.Equal(before, now) {
 		errs = append(errs, field.Invalid(path("spec", "loadBalancerClass"), now, notOnceSet))
 	}
 	errs = append(errs, validateLoadBalancerClass(&s.Spec)...)
@@ -114,10 +115,6 @@ func validateServiceChange(s, old *corev1.Service) field.ErrorList {
 		errs = append(errs, field.Forbidden(path("spec", "healthCheckNodePort"), "field is immutable"))
 	}
 	return errs
-}
-
-func samePointer[T comparable](a, b *T) bool {
-	return a == nil && b == nil || a != nil && b != nil && *a == *b
 }
 
 func validateAddressChange(spec, old *corev1.ServiceSpec) field.ErrorList {
@@ -176,10 +173,7 @@ func validateFamilyChange(spec, old *corev1.ServiceSpec) field.ErrorList {
 }
 
 func familyPolicy(spec *corev1.ServiceSpec) corev1.IPFamilyPolicy {
-	if spec.IPFamilyPolicy == nil {
-		return ""
-	}
-	return *spec.IPFamilyPolicy
+	return ptr.Deref(spec.IPFamilyPolicy, "")
 }
 
 func familyOf(ip string) corev1.IPFamily {

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 
 	"skiff/server/registry"
 )
@@ -162,9 +164,7 @@ func (p *portPicker) takeNodePorts(ctx context.Context, s *corev1.Service, creat
 func keepAllocated(spec, old *corev1.ServiceSpec) {
 	named := corev1.ServiceTypeExternalName
 	if spec.Type != named && old.Type != named {
-		if spec.ClusterIP == "" {
-			spec.ClusterIP = old.ClusterIP
-		}
+		spec.ClusterIP = cmp.Or(spec.ClusterIP, old.ClusterIP)
 		if len(spec.ClusterIPs) == 0 {
 			spec.ClusterIPs = old.ClusterIPs
 		}
@@ -205,7 +205,7 @@ func dropOfOtherType(s, old *corev1.Service) {
 		if sameFamilies(spec, before) {
 			spec.IPFamilies = nil
 		}
-		if samePointer(spec.IPFamilyPolicy, before.IPFamilyPolicy) {
+		if ptr.Equal(spec.IPFamilyPolicy, before.IPFamilyPolicy) {
 			spec.IPFamilyPolicy = nil
 		}
 	}
@@ -219,10 +219,10 @@ func dropOfOtherType(s, old *corev1.Service) {
 	}
 	wasBalanced, isBalanced := before.Type == corev1.ServiceTypeLoadBalancer, spec.Type == corev1.ServiceTypeLoadBalancer
 	if wasBalanced && !isBalanced {
-		if spec.AllocateLoadBalancerNodePorts != nil && samePointer(spec.AllocateLoadBalancerNodePorts, before.AllocateLoadBalancerNodePorts) {
+		if spec.AllocateLoadBalancerNodePorts != nil && ptr.Equal(spec.AllocateLoadBalancerNodePorts, before.AllocateLoadBalancerNodePorts) {
 			spec.AllocateLoadBalancerNodePorts = nil
 		}
-		if samePointer(spec.LoadBalancerClass, before.LoadBalancerClass) {
+		if ptr.Equal(spec.LoadBalancerClass, before.LoadBalancerClass) {
 			spec.LoadBalancerClass = nil
 		}
 	}

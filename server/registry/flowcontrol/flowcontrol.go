@@ -3,6 +3,7 @@
 package flowcontrol
 
 import (
+	"cmp"
 	"context"
 
 	flowcontrolv1 "k8s.io/api/flowcontrol/v1"
@@ -25,9 +26,7 @@ func FlowSchemas() *registry.Resource {
 		Versions: []registry.Version{{Name: "v1", New: registry.New[schema](), NewList: registry.New[flowcontrolv1.FlowSchemaList]()}},
 		Strategy: registry.Strategy{
 			Default: registry.Default(func(s *schema) {
-				if s.Spec.MatchingPrecedence == 0 {
-					s.Spec.MatchingPrecedence = 1000
-				}
+				s.Spec.MatchingPrecedence = cmp.Or(s.Spec.MatchingPrecedence, 1000)
 			}),
 			PrepareCreate:            registry.Prepare(func(_ context.Context, s *schema) { s.Status = flowcontrolv1.FlowSchemaStatus{} }),
 			PrepareUpdate:            registry.PrepareUpdate(func(_ context.Context, s, old *schema) { s.Status = old.Status }),
@@ -135,13 +134,7 @@ func defaultLevel(l *flowcontrolv1.PriorityLevelConfiguration) {
 	if q == nil {
 		return
 	}
-	if q.HandSize == 0 {
-		q.HandSize = 8
-	}
-	if q.Queues == 0 {
-		q.Queues = 64
-	}
-	if q.QueueLengthLimit == 0 {
-		q.QueueLengthLimit = 50
-	}
+	q.HandSize = cmp.Or(q.HandSize, 8)
+	q.Queues = cmp.Or(q.Queues, 64)
+	q.QueueLengthLimit = cmp.Or(q.QueueLengthLimit, 50)
 }

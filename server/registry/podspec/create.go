@@ -1,6 +1,7 @@
 package podspec
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -65,9 +66,7 @@ func AdoptAppArmorAnnotations(pod *corev1.Pod) []string {
 			continue
 		}
 		if profile != nil {
-			if c.SecurityContext == nil {
-				c.SecurityContext = &corev1.SecurityContext{}
-			}
+			c.SecurityContext = cmp.Or(c.SecurityContext, &corev1.SecurityContext{})
 			c.SecurityContext.AppArmorProfile = profile
 		}
 		texts = append(texts, fmt.Sprintf(`%s: deprecated since v1.30; use the "appArmorProfile" field instead`, field.NewPath("metadata", "annotations").Key(key)))

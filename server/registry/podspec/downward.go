@@ -129,7 +129,7 @@ const byteDivisorText = "only divisor's values 1, 1k, 1M, 1G, 1T, 1P, 1E, 1Ki, 1
 
 func validateDownwardVolume(d *corev1.DownwardAPIVolumeSource, fld *field.Path) field.ErrorList {
 	errs := fileMode(d.DefaultMode, fld.Child("defaultMode"))
-	errs = append(errs, fileUser(d.DefaultUser, fld.Child("defaultUser"))...)
+	errs = append(errs, userID(d.DefaultUser, fld.Child("defaultUser"))...)
 	for i := range d.Items {
 		// Upstream omits the item's index from the path.
 		errs = append(errs, downwardFile(&d.Items[i], fld)...)
@@ -152,5 +152,5 @@ func downwardFile(f *corev1.DownwardAPIVolumeFile, fld *field.Path) field.ErrorL
 		errs = append(errs, field.Required(fld, "one of fieldRef and resourceFieldRef is required"))
 	}
 	errs = append(errs, fileMode(f.Mode, fld.Child("mode"))...)
-	return append(errs, fileUser(f.User, fld.Child("user"))...)
+	return append(errs, userID(f.User, fld.Child("user"))...)
 }

@@ -1,6 +1,8 @@
 package podspec
 
 import (
+	"cmp"
+
 	corev1 "k8s.io/api/core/v1"
 )
 
@@ -64,9 +66,7 @@ func dropDisabled(spec, old *corev1.PodSpec, annotations map[string]string) {
 }
 
 func dropDisabledStatus(status, old *corev1.PodStatus) {
-	if old == nil {
-		old = &corev1.PodStatus{}
-	}
+	old = cmp.Or(old, &corev1.PodStatus{})
 	if !hasImageDigests(old) { // ImageVolumeWithDigest
 		eachMountStatus(status, func(m *corev1.VolumeMountStatus) { m.VolumeStatus = nil })
 	}

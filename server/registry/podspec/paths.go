@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
@@ -45,19 +44,11 @@ func fileMode(mode *int32, fld *field.Path) field.ErrorList {
 	return field.ErrorList{field.Invalid(fld, *mode, "must be a number between 0 and 0777 (octal), both inclusive")}
 }
 
-// fileUser checks the owner of a file in a volume.
-func fileUser(user *int64, fld *field.Path) field.ErrorList {
-	if user == nil {
-		return nil
-	}
-	return invalids(fld, *user, validation.IsValidUserID(*user))
-}
-
 // keyToPath checks the mapping of a secret's or config map's key to a file in a volume.
 func keyToPath(k *corev1.KeyToPath, fld *field.Path) field.ErrorList {
 	errs := required(fld.Child("key"), k.Key)
 	errs = append(errs, required(fld.Child("path"), k.Path)...)
 	errs = append(errs, projectedPath(k.Path, fld.Child("path"))...)
 	errs = append(errs, fileMode(k.Mode, fld.Child("mode"))...)
-	return append(errs, fileUser(k.User, fld.Child("user"))...)
+	return append(errs, userID(k.User, fld.Child("user"))...)
 }

@@ -23,7 +23,7 @@ type projection struct {
 
 func validateProjected(p *corev1.ProjectedVolumeSource, fld *field.Path, opts Options) field.ErrorList {
 	errs := fileMode(p.DefaultMode, fld.Child("defaultMode"))
-	errs = append(errs, fileUser(p.DefaultUser, fld.Child("defaultUser"))...)
+	errs = append(errs, userID(p.DefaultUser, fld.Child("defaultUser"))...)
 	all := &projection{fld: fld, paths: sets.New[string](), opts: opts}
 	for i := range p.Sources {
 		errs = append(errs, all.source(&p.Sources[i], fld.Child("sources").Index(i))...)
@@ -108,7 +108,7 @@ func (p *projection) token(t *corev1.ServiceAccountTokenProjection, fld *field.P
 	} else if !p.opts.AllowNonLocalTokenPath {
 		errs = append(errs, projectedPath(t.Path, p.fld.Child("path"))...)
 	}
-	return append(errs, fileUser(t.User, fld.Child("user"))...)
+	return append(errs, userID(t.User, fld.Child("user"))...)
 }
 
 func (p *projection) trustBundle(b *corev1.ClusterTrustBundleProjection, fld *field.Path) field.ErrorList {
@@ -129,7 +129,7 @@ func (p *projection) trustBundle(b *corev1.ClusterTrustBundleProjection, fld *fi
 		errs = append(errs, field.Required(fld, "either name or signerName must be specified"))
 	}
 	errs = append(errs, required(fld.Child("path"), b.Path)...)
-	errs = append(errs, fileUser(b.User, fld.Child("user"))...)
+	errs = append(errs, userID(b.User, fld.Child("user"))...)
 	errs = append(errs, projectedPath(b.Path, fld.Child("path"))...)
 	return append(errs, p.claim(b.Path, b.Path)...)
 }
@@ -161,7 +161,7 @@ func (p *projection) certificate(c *corev1.PodCertificateProjection, fld *field.
 	if c.UserAnnotations != nil {
 		errs = append(errs, userAnnotations(c.UserAnnotations, fld.Child("userAnnotations"))...)
 	}
-	errs = append(errs, fileUser(c.User, fld.Child("user"))...)
+	errs = append(errs, userID(c.User, fld.Child("user"))...)
 	errs = append(errs, oneOfInOrder(fld.Child("keyType"), c.KeyType,
 		"RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519")...)
 	if s := c.MaxExpirationSeconds; s != nil {

@@ -11,6 +11,7 @@ import (
 	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 )
 
 // ClaimOptions relax the validation rules for updates of stored persistent volume claims that
@@ -97,10 +98,7 @@ func validateDataSources(spec *corev1.PersistentVolumeClaimSpec, fld *field.Path
 
 func dataSource(apiGroup *string, kind, name string, fld *field.Path, opts ClaimOptions) field.ErrorList {
 	errs := append(required(fld.Child("name"), name), required(fld.Child("kind"), kind)...)
-	group := ""
-	if apiGroup != nil {
-		group = *apiGroup
-	}
+	group := ptr.Deref(apiGroup, "")
 	if group == "" {
 		if kind != "PersistentVolumeClaim" {
 			errs = append(errs, field.Invalid(fld, kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup"))

@@ -1,6 +1,8 @@
 package podspec
 
 import (
+	"cmp"
+
 	corev1 "k8s.io/api/core/v1"
 	resourcehelper "k8s.io/component-helpers/resource"
 )
@@ -26,10 +28,7 @@ func ComputeQOS(spec *corev1.PodSpec) corev1.PodQOSClass {
 			class = mixQOS(class, requirementsQOS(&list[i].Resources))
 		}
 	}
-	if class == "" {
-		return corev1.PodQOSBestEffort
-	}
-	return class
+	return cmp.Or(class, corev1.PodQOSBestEffort)
 }
 
 // mixQOS returns the combined class of two parts: Burstable if they differ.

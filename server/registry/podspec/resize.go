@@ -1,6 +1,8 @@
 package podspec
 
 import (
+	"cmp"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -65,10 +67,7 @@ func restOfPodResize(rest, old *corev1.PodSpec, fld *field.Path) field.ErrorList
 		return field.ErrorList{field.Forbidden(at, "pod-level resources cannot be removed")}
 	}
 	var errs field.ErrorList
-	before := old.Resources
-	if before == nil {
-		before = &corev1.ResourceRequirements{}
-	}
+	before := cmp.Or(old.Resources, &corev1.ResourceRequirements{})
 	if removed(rest.Resources.Requests, before.Requests) {
 		errs = append(errs, field.Forbidden(at.Child("requests"), "pod-level resource requests cannot be removed"))
 	}

@@ -134,14 +134,14 @@ func ValidateHostPath(h *corev1.HostPathVolumeSource, fld *field.Path) field.Err
 func validateSecretVolume(s *corev1.SecretVolumeSource, fld *field.Path) field.ErrorList {
 	errs := required(fld.Child("secretName"), s.SecretName)
 	errs = append(errs, fileMode(s.DefaultMode, fld.Child("defaultMode"))...)
-	errs = append(errs, fileUser(s.DefaultUser, fld.Child("defaultUser"))...)
+	errs = append(errs, userID(s.DefaultUser, fld.Child("defaultUser"))...)
 	return append(errs, keysToPaths(s.Items, fld.Child("items"))...)
 }
 
 func validateConfigMapVolume(c *corev1.ConfigMapVolumeSource, fld *field.Path) field.ErrorList {
 	errs := required(fld.Child("name"), c.Name)
 	errs = append(errs, fileMode(c.DefaultMode, fld.Child("defaultMode"))...)
-	errs = append(errs, fileUser(c.DefaultUser, fld.Child("defaultUser"))...)
+	errs = append(errs, userID(c.DefaultUser, fld.Child("defaultUser"))...)
 	return append(errs, keysToPaths(c.Items, fld.Child("items"))...)
 }
 

@@ -1,6 +1,7 @@
 package podspec
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 )
 
 // oldNodeLabels maps deprecated node labels to their warnings.
@@ -243,10 +245,7 @@ func (w *warnings) profiles(spec *corev1.PodSpec, annotations map[string]string,
 		w.add(at.Key(seccompPodKey), gone)
 	}
 	for c := range Containers(spec) {
-		sc := c.SecurityContext
-		if sc == nil {
-			sc = &corev1.SecurityContext{}
-		}
+		sc := cmp.Or(c.SecurityContext, &corev1.SecurityContext{})
 		if key := seccompContainerKey + c.Name; sc.SeccompProfile == nil && annotations[key] != "" {
 			w.add(at.Key(key), gone)
 		}
@@ -256,14 +255,10 @@ func (w *warnings) profiles(spec *corev1.PodSpec, annotations map[string]string,
 		if fld == nil || !ok || sc.AppArmorProfile != nil {
 			continue
 		}
-		if p := annotatedAppArmor(value); whole == nil || p == nil || p.Type != whole.Type || !samePointer(p.LocalhostProfile, whole.LocalhostProfile) {
+		if p := annotatedAppArmor(value); whole == nil || p == nil || p.Type != whole.Type || !ptr.Equal(p.LocalhostProfile, whole.LocalhostProfile) {
 			w.add(at.Key(key), `deprecated since v1.30; use the "appArmorProfile" field instead`)
 		}
 	}
-}
-
-func samePointer[T comparable](a, b *T) bool {
-	return a == nil && b == nil || a != nil && b != nil && *a == *b
 }
 
 func (w *warnings) container(c *corev1.Container, fld *field.Path) {

@@ -6,6 +6,7 @@
 package rbac
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -122,9 +123,7 @@ func ClusterRoleBindings(d Deps) *registry.Resource {
 func validateName(name string, _ bool) []string { return content.IsPathSegmentName(name) }
 
 func defaultBinding(ref *rbacv1.RoleRef, subjects []rbacv1.Subject) {
-	if ref.APIGroup == "" {
-		ref.APIGroup = Group
-	}
+	ref.APIGroup = cmp.Or(ref.APIGroup, Group)
 	for i := range subjects {
 		if s := &subjects[i]; s.APIGroup == "" && (s.Kind == rbacv1.UserKind || s.Kind == rbacv1.GroupKind) {
 			s.APIGroup = Group

@@ -1,6 +1,7 @@
 package resource
 
 import (
+	"cmp"
 	"context"
 
 	resourcev1 "k8s.io/api/resource/v1"
@@ -65,8 +66,6 @@ func (v *validator) toleration(t *resourcev1.DeviceToleration, fld *field.Path) 
 
 func defaultTolerations(tolerations []resourcev1.DeviceToleration) {
 	for i := range tolerations {
-		if tolerations[i].Operator == "" {
-			tolerations[i].Operator = resourcev1.DeviceTolerationOpEqual
-		}
+		tolerations[i].Operator = cmp.Or(tolerations[i].Operator, resourcev1.DeviceTolerationOpEqual)
 	}
 }

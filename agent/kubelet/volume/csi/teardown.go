@@ -2,13 +2,13 @@ package csi
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 
 	csipb "github.com/container-storage-interface/spec/lib/go/csi"
+
+	"skiff/internal/files/atomicfile"
 )
 
 // TearDown implements volume.Driver. The volume's last user on the node also unstages it. If that fails, the pod ends
@@ -34,7 +34,7 @@ func (p *Plugin) TearDown(ctx context.Context, dir string) error {
 		return err
 	}
 	// Without the record, nothing would unpublish the volume, so it is removed last.
-	if err := os.Remove(filepath.Join(dir, recordName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.Remove(filepath.Join(dir, recordName)); err != nil {
 		return err
 	}
 	if used {
@@ -62,7 +62,7 @@ func (p *Plugin) unpublish(ctx context.Context, r *record, at paths) error {
 		return err
 	}
 	// The driver should have removed it.
-	if err := os.Remove(at.target); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.Remove(at.target); err != nil {
 		return err
 	}
 	if at.block {

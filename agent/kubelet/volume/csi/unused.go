@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -46,10 +48,7 @@ func (p *Plugin) Run(ctx context.Context) {
 
 // retryUnstaging makes Run look for volumes.
 func (p *Plugin) retryUnstaging() {
-	select {
-	case p.unused <- struct{}{}:
-	default:
-	}
+	chans.Notify(p.unused)
 }
 
 // unstageUnused unstages the volumes that no pod uses. It reports whether that has succeeded, except for those without

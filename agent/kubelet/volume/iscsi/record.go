@@ -1,7 +1,6 @@
 package iscsi
 
 import (
-	"errors"
 	"io/fs"
 	"os"
 	"path"
@@ -10,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/kubelet/volume"
+	"skiff/internal/files/atomicfile"
 )
 
 const (
@@ -42,10 +42,7 @@ func readRecord(dir string) (*record, error) {
 }
 
 func removeRecord(dir string) error {
-	if err := os.Remove(filepath.Join(dir, recordName)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return atomicfile.Remove(filepath.Join(dir, recordName))
 }
 
 // others returns the records of all volumes except that in dir.

@@ -1,6 +1,7 @@
 package iscsi
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 
 	"skiff/agent/kubelet/volume"
 	"skiff/agent/kubelet/volume/iscsi/initiator"
@@ -32,10 +34,7 @@ func specOf(s *volume.Source) *spec {
 		Portals: p.Portals, SessionCHAPAuth: p.SessionCHAPAuth, InitiatorName: p.InitiatorName,
 	}}
 	if p.SecretRef != nil {
-		v.SecretRef, v.namespace = &corev1.LocalObjectReference{Name: p.SecretRef.Name}, p.SecretRef.Namespace
-		if v.namespace == "" {
-			v.namespace = s.Pod.Namespace
-		}
+		v.SecretRef, v.namespace = &corev1.LocalObjectReference{Name: p.SecretRef.Name}, cmp.Or(p.SecretRef.Namespace, s.Pod.Namespace)
 	}
 	return v
 }
@@ -46,10 +45,7 @@ func (d *Driver) target(ctx context.Context, v *spec) (*initiator.Target, error)
 	if v.ISCSIInterface != "" && v.ISCSIInterface != "default" {
 		return nil, fmt.Errorf("iscsiInterface %q: only the interface default is supported, which uses the node's network", v.ISCSIInterface)
 	}
-	t := &initiator.Target{Name: v.IQN, Initiator: InitiatorName(d.cfg.NodeName)}
-	if v.InitiatorName != nil {
-		t.Initiator = *v.InitiatorName
-	}
+	t := &initiator.Target{Name: v.IQN, Initiator: ptr.Deref(v.InitiatorName, InitiatorName(d.cfg.NodeName))}
 	for _, p := range append([]string{v.TargetPortal}, v.Portals...) {
 		t.Portals = append(t.Portals, withPort(p))
 	}

@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -72,10 +73,7 @@ func (g *generator) models(operations []operation) []string {
 			set[model(metav1.Patch{})] = true
 		}
 	}
-	names := make([]string, 0, len(set))
-	for name := range set {
-		names = append(names, name)
-	}
+	names := slices.Collect(maps.Keys(set))
 	slices.Sort(names)
 	return names
 }

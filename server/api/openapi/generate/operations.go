@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -167,16 +168,12 @@ func camel(s string) string {
 }
 
 func groupName(group, version string) string {
-	if group == "" {
-		group = "core"
-	}
+	group = cmp.Or(group, "core")
 	return camel(strings.TrimSuffix(group, ".k8s.io")) + camel(version)
 }
 
 func tagName(group, version string) string {
-	if group == "" {
-		group = "core"
-	}
+	group = cmp.Or(group, "core")
 	name := camel(strings.TrimSuffix(group, ".k8s.io"))
 	return strings.ToLower(name[:1]) + name[1:] + "_" + version
 }

@@ -12,6 +12,8 @@ import (
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
+
+	"skiff/internal/chans"
 )
 
 // parallel is the maximum number of concurrent writes. The store commits them together, and more of
@@ -30,10 +32,8 @@ func Ensure(ctx context.Context, client kubernetes.Interface) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retryPause) {
 			return fmt.Errorf("create the cluster's default objects: %w", err)
-		case <-time.After(retryPause):
 		}
 	}
 }

@@ -1,9 +1,11 @@
 package node
 
 import (
+	"cmp"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 )
 
 // anyContainer calls f for all containers of the pod, including init and ephemeral ones, until it
@@ -127,9 +129,7 @@ func volumeUsesSecret(v *corev1.PersistentVolume, namespace, name string) bool {
 		home = v.Spec.ClaimRef.Namespace
 	}
 	is := func(ns, n string) bool {
-		if ns == "" {
-			ns = home
-		}
+		ns = cmp.Or(ns, home)
 		return ns == namespace && n == name
 	}
 	ref := func(r *corev1.SecretReference) bool { return r != nil && is(r.Namespace, r.Name) }
@@ -152,11 +152,7 @@ func volumeUsesSecret(v *corev1.PersistentVolume, namespace, name string) bool {
 	case s.StorageOS != nil && s.StorageOS.SecretRef != nil:
 		return is(s.StorageOS.SecretRef.Namespace, s.StorageOS.SecretRef.Name)
 	case s.AzureFile != nil:
-		ns := ""
-		if s.AzureFile.SecretNamespace != nil {
-			ns = *s.AzureFile.SecretNamespace
-		}
-		return is(ns, s.AzureFile.SecretName)
+		return is(ptr.Deref(s.AzureFile.SecretNamespace, ""), s.AzureFile.SecretName)
 	}
 	return false
 }

@@ -1,6 +1,7 @@
 package rbac
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -76,10 +77,7 @@ type grant struct {
 func (g grant) String() string {
 	name := g.subject.Name
 	if g.subject.Kind == rbacv1.ServiceAccountKind {
-		ns := g.subject.Namespace
-		if ns == "" {
-			ns = g.namespace
-		}
+		ns := cmp.Or(g.subject.Namespace, g.namespace)
 		name += "/" + ns
 	}
 	binding := g.name

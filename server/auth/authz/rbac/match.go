@@ -32,12 +32,7 @@ func AnyAllows(rules []rbacv1.PolicyRule, a authorizer.Attributes) bool {
 }
 
 func hasOrAll(set []string, s string) bool {
-	for _, x := range set {
-		if x == "*" || x == s {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(set, func(x string) bool { return x == "*" || x == s })
 }
 
 // resourceMatches compares rules with "resource/subresource", which it avoids allocating, because it

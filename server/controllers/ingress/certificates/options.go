@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -41,9 +42,7 @@ func (a *ACME) Validate() (errs []error) {
 	} else if parsed, err := mail.ParseAddress(a.Email); err != nil || parsed.Address != a.Email {
 		bad("acme-email: %q is not an address like admin@example.com", a.Email)
 	}
-	if a.Server == "" {
-		a.Server = LetsEncrypt
-	}
+	a.Server = cmp.Or(a.Server, LetsEncrypt)
 	if u, err := url.Parse(a.Server); err != nil || u.Scheme != "https" || u.Host == "" {
 		bad("acme-server: %q is not a URL like %s", a.Server, LetsEncrypt)
 	}

@@ -210,10 +210,7 @@ func (i *ingress) addPath(host string, path networkingv1.HTTPIngressPath) {
 	if i.draft.isFull() {
 		return
 	}
-	value := path.Path
-	if value == "" {
-		value = "/"
-	}
+	value := cmp.Or(path.Path, "/")
 	m := ingressconfig.Match{Path: ingressconfig.Condition{Type: ingressconfig.StringPrefix, Value: value}, Rank: len(value)}
 	switch pathType := ptr.Deref(path.PathType, networkingv1.PathTypeImplementationSpecific); {
 	case pathType == networkingv1.PathTypeExact:

@@ -53,12 +53,6 @@ type resource struct {
 
 // API is an in-memory API server. It implements http.RoundTripper.
 type API struct {
-	// Fault, if not nil, is called before each request with its verb (get, list, watch, create,
-	// update, patch, delete, deletecollection) and resource ("pods", "pods/status"). If it returns
-	// an error, that becomes the response. If after is true, the request is executed nevertheless,
-	// as if the connection broke before the response.
-	Fault func(verb, resource string) (err error, after bool)
-
 	mu        sync.Mutex
 	rv        int64
 	names     int
@@ -138,18 +132,6 @@ func (a *API) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	if r.discovery != nil {
 		return respond(req, 200, r.discovery), nil
-	}
-	if a.Fault != nil {
-		name := r.res.gvr.Resource
-		if r.sub != "" {
-			name += "/" + r.sub
-		}
-		if ferr, after := a.Fault(r.verb, name); ferr != nil {
-			if after && r.verb != "watch" {
-				_, _ = a.serve(r)
-			}
-			return respondError(req, ferr), nil
-		}
 	}
 	if r.verb == "watch" {
 		return a.watch(r)

@@ -13,17 +13,13 @@ import (
 type faults struct {
 	every int
 
-	mu  sync.Mutex
-	n   int
-	off bool
+	mu sync.Mutex
+	n  int
 }
 
 func (f *faults) next() (fail, after bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.off {
-		return false, false
-	}
 	f.n++
 	return f.n%f.every == 0, f.n/f.every%2 == 0
 }

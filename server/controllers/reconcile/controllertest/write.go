@@ -3,6 +3,7 @@ package controllertest
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -87,9 +88,7 @@ func merge(r *request, now, was *object) {
 		for k := range now.Object {
 			delete(now.Object, k)
 		}
-		for k, v := range was.DeepCopy().Object {
-			now.Object[k] = v
-		}
+		maps.Copy(now.Object, was.DeepCopy().Object)
 		if r.res.kind == "Deployment" { // the revision annotation is updated with the status
 			now.Object["metadata"] = md
 		}
@@ -172,9 +171,7 @@ func (a *API) delete(r *request, name string) (any, error) {
 		phase, _, _ := unstructured.NestedString(now.Object, "status", "phase")
 		if r.res.kind == "Pod" && node != "" && phase != "Succeeded" && phase != "Failed" {
 			grace = 30
-			if opts.GracePeriodSeconds != nil {
-				grace = *opts.GracePeriodSeconds
-			}
+			grace = ptr.Deref(opts.GracePeriodSeconds, grace)
 		}
 		now.SetDeletionGracePeriodSeconds(&grace)
 		if r.res.kind == "Namespace" {

@@ -14,7 +14,6 @@ import (
 
 	certificatesv1 "k8s.io/api/certificates/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	certificatesinformers "k8s.io/client-go/informers/certificates/v1"
 
@@ -42,11 +41,8 @@ func NewController(name string, csrs certificatesinformers.CertificateSigningReq
 		Sources: []reconcile.Source{reconcile.For(csrs.Informer())},
 		Reconciler: reconcile.Func(func(ctx context.Context, key string) (reconcile.Result, error) {
 			request, err := lister.Get(key)
-			if apierrors.IsNotFound(err) {
-				return reconcile.Result{}, nil
-			}
 			if err != nil {
-				return reconcile.Result{}, err
+				return reconcile.Result{}, reconcile.IgnoreNotFound(err)
 			}
 			return handle(ctx, request)
 		}),

@@ -101,10 +101,7 @@ func New(o Owner, template *corev1.PodTemplateSpec, revision int64, collisions i
 		},
 		Data: runtime.RawExtension{Raw: raw}, Revision: revision,
 	}
-	if rev.Labels == nil {
-		rev.Labels = map[string]string{}
-	}
-	rev.Labels[o.HashLabel] = hash
+	metav1.SetMetaDataLabel(&rev.ObjectMeta, o.HashLabel, hash)
 	return rev, nil
 }
 

@@ -1,6 +1,7 @@
 package pods
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -146,12 +147,7 @@ func ForEach(pods []*corev1.Pod, fn func(*corev1.Pod) error) error {
 }
 
 func firstError(errs []error) error {
-	for _, e := range errs {
-		if e != nil {
-			return e
-		}
-	}
-	return nil
+	return cmp.Or(errs...)
 }
 
 // maxConcurrentCalls is the maximum number of concurrent API requests per reconcile.

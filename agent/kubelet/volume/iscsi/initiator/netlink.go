@@ -15,6 +15,8 @@ import (
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/chans"
 )
 
 // Messages of the kernel's include/scsi/iscsi_if.h: requests, and events of the kernel.
@@ -168,10 +170,7 @@ func (k *kernel) dispatch(kind uint32, data []byte) {
 }
 
 func (e *events) fail() {
-	select {
-	case e.failed <- struct{}{}:
-	default:
-	}
+	chans.Notify(e.failed)
 }
 
 func (k *kernel) failAll() {

@@ -9,6 +9,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -79,10 +81,8 @@ func (s *session) restore(ctx context.Context) {
 			last = err.Error()
 			log.Warn("cannot log in to the iSCSI target, retrying", "err", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, delay) {
 			return
-		case <-time.After(delay):
 		}
 	}
 }
@@ -107,8 +107,7 @@ func (s *session) connectTo(ctx context.Context, portal string) error {
 	address := portal
 	for range maxMoves {
 		result, err := s.login(ctx, address)
-		var moved *movedError
-		if errors.As(err, &moved) {
+		if moved, ok := errors.AsType[*movedError](err); ok {
 			address = moved.address
 			continue
 		}
@@ -150,10 +149,8 @@ func (s *session) exchangeLogin(ctx context.Context, header, data []byte) ([]byt
 		if !errors.Is(err, syscall.EPERM) {
 			return answer, err
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, delay) {
 			return nil, err
-		case <-time.After(delay):
 		}
 	}
 }

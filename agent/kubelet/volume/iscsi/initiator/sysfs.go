@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -105,10 +107,8 @@ func addDisk(ctx context.Context, session uint32, lun int) (string, error) {
 		if !known {
 			return "", fmt.Errorf("the target has no disk with LUN %d, or does not allow this initiator to use it", lun)
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, delay) {
 			return "", fmt.Errorf("LUN %d of the target is no disk, or does not answer", lun)
-		case <-time.After(delay):
 		}
 	}
 }

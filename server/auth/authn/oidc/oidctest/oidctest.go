@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -128,9 +129,7 @@ func (i *Issuer) Signed(alg jose.SignatureAlgorithm, key crypto.PrivateKey, id s
 func (i *Issuer) payload(claims map[string]any) []byte {
 	i.t.Helper()
 	all := map[string]any{"iss": i.URL, "aud": "skiff", "sub": "carol", "exp": time.Now().Add(time.Hour).Unix(), "iat": time.Now().Unix()}
-	for k, v := range claims {
-		all[k] = v
-	}
+	maps.Copy(all, claims)
 	b, err := json.Marshal(all)
 	if err != nil {
 		i.t.Fatal(err)
