@@ -30,7 +30,7 @@ var kubeletFlagHints = map[string]string{
 	"kubelet-arg":          "pass the kubelet's flag itself, such as --" + flagMaxPods + " 200",
 	"reserved-system-cpus": "use --" + flagReservedCPUs,
 	"fail-swap-on":         "leave it out, a box may always have swap space",
-	"feature-gates":        "leave it out, the features that Kubernetes turns on by default are on",
+	"feature-gates":        "leave it out, Skiff's feature gates are fixed",
 }
 
 // kubeletFlags returns the flags that have the same names as upstream's kubelet flags or

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"path/filepath"
 	"sync"
@@ -210,46 +209,6 @@ func (f *FSM) beginFlush() {
 
 // CheckWritable returns an error if the last flush failed, and makes the flusher try again.
 func (f *FSM) CheckWritable() error { return f.flusher.check() }
-
-// Snapshot implements raft.FSM.
-func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
-	v, revision, err := f.state.View()
-	if err != nil {
-		return nil, fmt.Errorf("take a snapshot: %w", err)
-	}
-	f.logBytes = 0
-	f.flusher.waitBeforeRewrite()
-	// If the state file is at least as new as the snapshot, a start need not restore the snapshot.
-	f.beginFlush()
-	return &snapshot{view: v, cluster: f.cfg.Cluster, revision: revision, before: f.cfg.BeforeSnapshot, measured: f.sizes.measure()}, nil
-}
-
-// Restore implements raft.FSM. It does not know the snapshot's index, so the state file counts as
-// empty until the next flush. A start before that restores the snapshot again.
-func (f *FSM) Restore(rc io.ReadCloser) error {
-	defer rc.Close() //nolint:errcheck // read to its end
-	r, err := newReader(rc)
-	if err != nil {
-		return fmt.Errorf("restore a snapshot: %w", err)
-	}
-	if r.cluster != f.cfg.Cluster {
-		return fmt.Errorf("restore a snapshot: it belongs to cluster %s, not to %s", r.cluster, f.cfg.Cluster)
-	}
-	if err := f.replaceState(r); err != nil {
-		return fmt.Errorf("restore a snapshot: %w", err)
-	}
-	return nil
-}
-
-// Load restores the snapshot that meta describes. It must not be called after raft was started.
-func (f *FSM) Load(rc io.ReadCloser, meta *raft.SnapshotMeta) error {
-	if err := f.Restore(rc); err != nil {
-		return err
-	}
-	f.applied.Store(meta.Index)
-	f.servers, f.serversIndex = raft.EncodeConfiguration(meta.Configuration), meta.ConfigurationIndex
-	return nil
-}
 
 // Close writes what the state file lacks, and marks the file as trusted for the next start, even
 // after a power cut. The log must have been synced before.
