@@ -93,7 +93,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		nodeCtx, cancel := context.WithCancelCause(ctx)
 		a.restart = cancel
 		a.identity.OnNewStore(func() {
-			slog.Info("the API server answers again after a recovery or restore, restarting the node; containers keep running")
+			slog.Info("the API server is reachable again after a recovery or restore, restarting the node; containers keep running")
 			cancel(errRestart)
 		})
 		err := a.runNode(nodeCtx, dir)
@@ -245,7 +245,7 @@ func (a *Agent) clusterChanged(now clusterinfo.Info) {
 	}
 	// While servers are restarted one by one, the leader may be one without the new family.
 	if !clusterinfo.Extends(now.ClusterCIDRs, was.ClusterCIDRs) || !clusterinfo.Extends(now.ServiceCIDRs, was.ServiceCIDRs) {
-		slog.Warn("the leading server lacks ranges that this node uses, keeping them; give all servers the same --cluster-cidr and --service-cidr")
+		slog.Warn("the leader lacks ranges that this node uses, keeping them; give all servers the same --cluster-cidr and --service-cidr")
 		return
 	}
 	if err := node.CheckHost(now.Overlay, now.ClusterCIDRs, now.ServiceCIDRs); err != nil {

@@ -206,7 +206,7 @@ func (p *Proxy) ensureLocal(change func()) error {
 		return nil
 	}
 	if err := hostnet.PreferMainTable(slices.Concat(p.cfg.PodCIDRs, p.cfg.ServiceCIDRs, p.exclusive)); err != nil {
-		slog.Warn("a VPN may take the packets to pods and services", "err", err)
+		slog.Warn("a VPN may capture the packets to pods and services", "err", err)
 	}
 	return loopback.Ensure(loopback.Config{Addresses: p.localDNS(), ServiceCIDRs: p.cfg.ServiceCIDRs, Added: p.exclusive, Sources: p.nodeIPs})
 }

@@ -137,7 +137,7 @@ func TestVolumes(t *testing.T) {
 			objects: []runtime.Object{claim("data", "", boundTo("v")), onNode("v", "", "c")},
 			pod:     pod("p", using("data")),
 			want: `FailedScheduling: 0/2 nodes are available: 2 node(s) didn't match PersistentVolume's node affinity ` +
-				`(claim "data" is on node "c", which is not in the cluster).` + hopeless,
+				`(PVC "data" is on node "c", which is not in the cluster).` + hopeless,
 		},
 		"volume that was deleted": {
 			objects: []runtime.Object{claim("data", "", boundTo("v"))},
@@ -262,7 +262,7 @@ func TestCopies(t *testing.T) {
 		scheduled("p to b")
 
 		c.create(pod("q", using("copy-of-later")))
-		want := `FailedScheduling: 0/3 nodes are available: 3 node(s) didn't have the volume of claim "later", which is to be copied.`
+		want := `FailedScheduling: 0/3 nodes are available: 3 node(s) didn't have the volume of the source PVC "later".`
 		if got := c.next(); !strings.HasPrefix(got, want) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}

@@ -42,7 +42,7 @@ func (e *QuorumError) Error() string {
 		return text
 	}
 	if e.LeftBehind {
-		return text + ", and others have gone on without this one: " + RejoinAdvice("")
+		return text + ", and others have continued without this one: " + RejoinAdvice("")
 	}
 	return text + "; start the others or, if they are lost for good, restart the remaining one with `skiff server --recover`"
 }
@@ -62,12 +62,12 @@ type SupersededError struct {
 }
 
 func (e *SupersededError) Error() string {
-	return "this server takes no writes: " + e.Cause() + "; " + e.Advice()
+	return "this server refuses writes: " + e.Cause() + "; " + e.Advice()
 }
 
 // Cause says what has happened.
 func (e *SupersededError) Cause() string {
-	return "after a recovery or restore, another half of the cluster goes on at " + strings.Join(e.Servers, ", ")
+	return "after a recovery or restore, another half of the cluster is running at " + strings.Join(e.Servers, ", ")
 }
 
 // Advice says how to continue with either half.

@@ -7,7 +7,7 @@ import (
 
 // ErrFenced means that a change was rejected because the server that made it no longer leads (see
 // WithFence). Nothing was changed.
-var ErrFenced = errors.New("this server no longer leads")
+var ErrFenced = errors.New("this server is no longer the leader")
 
 type fenceKey struct{}
 

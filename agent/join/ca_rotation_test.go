@@ -83,7 +83,7 @@ func TestAwayForSuccession(t *testing.T) {
 		cfg.Token.Hash = f.pki.Server.Hash()
 		joined(t, cfg).Close()
 		cfg.Token.Hash = strings.Repeat("0a", 32)
-		if _, err := Join(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "it is for another cluster") {
+		if _, err := Join(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "it is for a different cluster") {
 			t.Errorf("with a token of another cluster: %v", err)
 		}
 	})

@@ -153,7 +153,7 @@ func (m *NodeIdentity) sameCluster() error {
 	if m.cfg.Token.Hash == "" || slices.Contains(known, m.cfg.Token.Hash) {
 		return nil
 	}
-	return fmt.Errorf("token: it is for another cluster than the one that this box has joined (%s): to move this box there with its volumes, run `skiff rejoin agent --force` with the same --server and --token", m.cfg.Dir)
+	return fmt.Errorf("token: it is for a different cluster than the one this box joined (%s): to move this box there with its volumes, run `skiff rejoin agent --force` with the same --server and --token", m.cfg.Dir)
 }
 
 // hasClientCertificate reports whether the node has a client certificate that servers should

@@ -203,7 +203,7 @@ func TestOtherCluster(t *testing.T) {
 		f, other, dir := newFake(t), newFake(t), t.TempDir()
 		joined(t, f.config(dir)).transport.close()
 		_, err := Join(t.Context(), other.config(dir))
-		if err == nil || !strings.Contains(err.Error(), "token: it is for another cluster than the one that this box has joined") {
+		if err == nil || !strings.Contains(err.Error(), "token: it is for a different cluster than the one this box joined") {
 			t.Errorf("error %v", err)
 		}
 	})
@@ -220,7 +220,7 @@ func TestUnreachable(t *testing.T) {
 		time.AfterFunc(150*time.Second, func() { f.set(func() { f.down = false }) })
 		joined(t, cfg)
 		lines := strings.Split(strings.TrimSpace(said.String()), "\n")
-		if len(lines) != 4 || !strings.Contains(lines[2], "dial tcp 192.0.2.1:6443: connect: connection refused") || !strings.Contains(lines[3], "answers again") {
+		if len(lines) != 4 || !strings.Contains(lines[2], "dial tcp 192.0.2.1:6443: connect: connection refused") || !strings.Contains(lines[3], "is reachable again") {
 			t.Errorf("log:\n%s", said.String())
 		}
 	})

@@ -50,7 +50,7 @@ func Leave(ctx context.Context, cfg Config) error {
 			return errors.New(oneLine(err.Error()))
 		}
 		if !chans.Sleep(ctx, firstRetry) {
-			return fmt.Errorf("no server answers: %w", err)
+			return fmt.Errorf("no server is responding: %w", err)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func TestLeaveWithoutServer(t *testing.T) {
 		cfg := f.config(t.TempDir())
 		joined(t, cfg)
 		f.cut()
-		if err := Leave(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "no server answers") {
+		if err := Leave(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "no server is responding") {
 			t.Errorf("%v", err)
 		}
 	})

@@ -27,7 +27,7 @@ func (o *outageLog) failed(server string, err error) {
 
 func (o *outageLog) ok(server string) {
 	if o.down {
-		o.log.Info("the server answers again", "server", server)
+		o.log.Info("the server is reachable again", "server", server)
 	}
 	o.down = false
 }

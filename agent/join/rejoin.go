@@ -29,7 +29,7 @@ func IsOwnCluster(ctx context.Context, cfg Config, serverDir string) (bool, erro
 	}
 	certs, err := fetchAuthorities(ctx, cfg.Dial, server, &serverClock{})
 	if err != nil && !isRefusal(err) {
-		err = fmt.Errorf("%s does not answer (%w): start it, or correct --server", cfg.Server, err)
+		err = fmt.Errorf("%s is not responding (%w): start it, or correct --server", cfg.Server, err)
 	}
 	if err == nil {
 		_, err = matchToken(certs, server, cfg.Token)

@@ -109,7 +109,7 @@ func listen(ctx context.Context, cfg Config, log *slog.Logger, events *events) (
 		}
 		if !reported {
 			log.Warn("port of the node's API is in use, only the cluster's servers can reach the API until it is free", "err", err)
-			events.node(corev1.EventTypeWarning, "NodeAPIPortInUse", fmt.Sprintf("Another program listens on port %d of this node", cfg.Port))
+			events.node(corev1.EventTypeWarning, "NodeAPIPortInUse", fmt.Sprintf("Another program is listening on port %d of this node", cfg.Port))
 		}
 		if !chans.Sleep(ctx, portRetry) {
 			return nil, ctx.Err()

@@ -53,7 +53,7 @@ func (k *Kubelet) runtimeDirs(ctx context.Context) (images, containers string, e
 		return "", "", err
 	}
 	if len(resp.ImageFilesystems) == 0 {
-		return "", "", errors.New("the runtime does not say where images are")
+		return "", "", errors.New("the runtime does not report its image file system")
 	}
 	images = resp.ImageFilesystems[0].GetFsId().GetMountpoint()
 	if len(resp.ContainerFilesystems) == 0 {

@@ -145,6 +145,6 @@ func (o *nodeObject) acceptLocked(n *corev1.Node) bool {
 		return false
 	}
 	o.deleted = false
-	o.log.Info("this node's object was created again in the API", "node", o.name)
+	o.log.Info("this node's Node object was recreated", "node", o.name)
 	return true
 }

@@ -126,7 +126,7 @@ func (k *Kubelet) runDevices(ctx context.Context) error {
 	} {
 		g.Go(func() error {
 			if err := run(ctx); err != nil && ctx.Err() == nil {
-				k.log.Error(what+", restart skiff when the cause is removed", "err", err)
+				k.log.Error(what+", restart skiff after fixing the cause", "err", err)
 			}
 			return nil
 		})

@@ -61,7 +61,7 @@ func (r *runtimeMonitor) waitForRuntime(ctx context.Context) error {
 			return nil
 		}
 		if delay == 5*time.Second {
-			warnings.Do(func() { r.log.Warn("the container runtime does not respond", "err", err) })
+			warnings.Do(func() { r.log.Warn("the container runtime is not responding", "err", err) })
 		}
 		if !chans.Sleep(ctx, delay) {
 			return ctx.Err()

@@ -37,7 +37,7 @@ func (n *Node) Healthy() error {
 		err = ctx.Err()
 	}
 	if err != nil {
-		return fmt.Errorf("the container runtime does not answer: %w", err)
+		return fmt.Errorf("the container runtime is not responding: %w", err)
 	}
 	return nil
 }

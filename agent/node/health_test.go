@@ -46,7 +46,7 @@ func TestHealthy(t *testing.T) {
 					return tc.answer
 				}}}
 				err := n.Healthy()
-				if !errors.Is(err, tc.want) || err != nil && !strings.HasPrefix(err.Error(), "the container runtime does not answer: ") {
+				if !errors.Is(err, tc.want) || err != nil && !strings.HasPrefix(err.Error(), "the container runtime is not responding: ") {
 					t.Errorf("error %v, want %v", err, tc.want)
 				}
 			})

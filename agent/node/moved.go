@@ -44,7 +44,7 @@ func FollowMove(dir *datadir.Dir) error {
 		defer host.Close()
 		stopped, err := stopContainers(context.Background(), now.Path, last.Path, was, podDirsOfCopies(now.Path)...)
 		if stopped {
-			slog.Warn("stopped the containers that still ran from the old place of the data directory; if it was copied, what they have written since is only in the old copy", "from", last.Real, "to", now.Real)
+			slog.Warn("stopped the containers that were still running from the old location of the data directory; if it was copied, what they have written since is only in the old copy", "from", last.Real, "to", now.Real)
 		}
 		return errors.Join(err, wellknown.UnmountCopy(now.Path))
 	})

@@ -36,11 +36,11 @@ func Validate(name string, ips []netip.Addr) (errs []error) {
 func HostName() (string, error) {
 	host, err := os.Hostname()
 	if err != nil {
-		return "", fmt.Errorf("node-name: cannot read this box's host name, name the node: %w", err)
+		return "", fmt.Errorf("node-name: cannot read this box's host name, set a node name: %w", err)
 	}
 	name := nameFrom(host)
 	if name == "" {
-		return "", fmt.Errorf("node-name: the host name %q cannot name a node, name it", host)
+		return "", fmt.Errorf("node-name: the host name %q is not a valid node name, set one", host)
 	}
 	return name, nil
 }
@@ -69,10 +69,10 @@ func nameFrom(host string) string {
 func checkName(name string) error {
 	if msgs := validation.IsDNS1123Subdomain(name); len(msgs) > 0 {
 		rule, _, _ := strings.Cut(msgs[0], " (e.g. ") // a regular expression follows
-		return fmt.Errorf("node-name: %q cannot name a node: %s", name, rule)
+		return fmt.Errorf("node-name: %q is not a valid node name: %s", name, rule)
 	}
 	if n := len(name); n > content.LabelValueMaxLength {
-		return fmt.Errorf("node-name: %q cannot name a node: it has %d characters, the limit is %d", name, n, content.LabelValueMaxLength)
+		return fmt.Errorf("node-name: %q is not a valid node name: it has %d characters, the limit is %d", name, n, content.LabelValueMaxLength)
 	}
 	return nil
 }

@@ -187,7 +187,7 @@ func (l *listWatch) watchOffline(ctx context.Context, events []watch.Event) watc
 		// After this error the reflector lists again without logging anything.
 		select {
 		case out <- watch.Event{Type: watch.Error, Object: &metav1.Status{
-			Status: metav1.StatusFailure, Code: http.StatusGone, Reason: metav1.StatusReasonExpired, Message: "the API server answers again",
+			Status: metav1.StatusFailure, Code: http.StatusGone, Reason: metav1.StatusReasonExpired, Message: "the API server is reachable again",
 		}}:
 		case <-ctx.Done():
 		}

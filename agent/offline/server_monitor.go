@@ -46,7 +46,7 @@ func answered(err error) bool {
 // example because the cluster was recreated.
 func explain(err error) error {
 	if unknown := (x509.UnknownAuthorityError{}); errors.As(err, &unknown) {
-		return fmt.Errorf("the server belongs to another cluster than this node; if the cluster was recreated or restored, run `skiff rejoin agent` here with --server and --token, which keeps the volumes: %w", err)
+		return fmt.Errorf("the server belongs to a different cluster than this node; if the cluster was recreated or restored, run `skiff rejoin agent` here with --server and --token, which keeps the volumes: %w", err)
 	}
 	return err
 }
@@ -116,12 +116,12 @@ func (s *serverMonitor) pingUntilUp(up chan struct{}) {
 			break
 		}
 		if said.IsZero() || time.Since(said) >= logInterval {
-			s.log.Warn("the API server does not answer; this node continues with the last known state", "since", began.Format(time.RFC3339), "err", explain(err))
+			s.log.Warn("the API server is not responding; this node continues with the last known state", "since", began.Format(time.RFC3339), "err", explain(err))
 			said = time.Now()
 		}
 	}
 	if !said.IsZero() {
-		s.log.Info("the API server answers again", "after", time.Since(began).Round(time.Second).String())
+		s.log.Info("the API server is reachable again", "after", time.Since(began).Round(time.Second).String())
 	}
 	s.mu.Lock()
 	s.up, s.upAt = nil, time.Now()

@@ -221,7 +221,7 @@ func TestRunningNodeLosesItsServer(t *testing.T) {
 		s.fail(errRefused)
 		time.Sleep(10 * time.Minute)
 		b.expectPods("ns/a ns/b")
-		if n := len(b.log.with("does not answer")); n < 9 || n > 11 {
+		if n := len(b.log.with("is not responding")); n < 9 || n > 11 {
 			t.Errorf("%d lines in ten minutes", n)
 		}
 		s.mu.Lock()
@@ -237,7 +237,7 @@ func TestRunningNodeLosesItsServer(t *testing.T) {
 		time.Sleep(2 * longestPing)
 		s.add(t, newPod("c"))
 		b.expectPods("ns/a ns/b ns/c")
-		if n := len(b.log.with("answers again")); n != 1 {
+		if n := len(b.log.with("is reachable again")); n != 1 {
 			t.Errorf("%d log messages that the server is back", n)
 		}
 	})

@@ -24,7 +24,7 @@ import (
 
 // adminFlags returns the flags of commands that talk to the API server.
 func adminFlags() []cli.Flag {
-	return append([]cli.Flag{configFlag(), dataDirFlag()}, kubeconfigFlags("administrator's kubeconfig (default: KUBECONFIG, or the one of the server in data-dir)")...)
+	return append([]cli.Flag{configFlag(), dataDirFlag()}, kubeconfigFlags("administrator's kubeconfig (default: KUBECONFIG, or that of the server in data-dir)")...)
 }
 
 // adminKubeconfig returns the file with the administrator's credentials, "" if KUBECONFIG names
@@ -110,7 +110,7 @@ func ask(ctx context.Context, request *rest.Request) ([]byte, error) {
 // apiError adds the command to an error, and a hint if the server cannot be reached.
 func apiError(what string, err error) error {
 	if apierrors.ReasonForError(err) == metav1.StatusReasonUnknown {
-		return fmt.Errorf("%s: the server does not answer; is `skiff server` running? %w", what, err)
+		return fmt.Errorf("%s: the server is not responding; is `skiff server` running? %w", what, err)
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }

@@ -99,7 +99,7 @@ func (r agentReporter) Ready(s agent.Summary) {
 	r.state.Ready(runstate.Summary{URL: s.Server, Node: s.Node, ServerDown: s.ServerDown})
 	offline := ""
 	if s.ServerDown {
-		offline = " without the server, which does not answer; if its address has changed, restart once with --server https://HOST:6443"
+		offline = " without the server, which is not responding; if its address has changed, restart once with --server https://HOST:6443"
 	}
 	if !r.terminal {
 		slog.Info("ready"+offline, "node", s.Node, "server", s.Server, "ms", time.Since(started).Milliseconds())

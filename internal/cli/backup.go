@@ -31,7 +31,7 @@ func backupCommand() *cli.Command {
 	subcommands := []*cli.Command{
 		{
 			Name: "save", Usage: "make a backup now", UsageText: "skiff backup save FILE|-",
-			Flags: append(adminFlags(), passphraseFlag("file with the passphrase for encryption (default: the one of regular backups)")), Action: saveBackup,
+			Flags: append(adminFlags(), passphraseFlag("file with the passphrase for encryption (default: that of the regular backups)")), Action: saveBackup,
 		},
 		{
 			Name: "list", Usage: "list the regular backups", UsageText: "skiff backup list",
@@ -230,8 +230,8 @@ func openBackup(c *cli.Context, dir string) (_ *backup.Archive, close func() err
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", name, err), r.Close())
 	}
 	if current, _ := pki.ReadHash(datadir.PKI(dir)); current != archive.Header.Authority && pki.IsCluster(datadir.PKI(dir), archive.Header.Authority) {
-		fmt.Fprintln(c.App.ErrWriter, "skiff: this backup has CAs and keys that were replaced since, and a restore brings them back. The other boxes do not trust them, "+
-			"so other servers would go on as a cluster of their own: stop them first, and run `skiff rejoin` on each box afterwards. "+
+		fmt.Fprintln(c.App.ErrWriter, "skiff: this backup has CAs and keys that have since been replaced, and a restore brings them back. The other boxes do not trust them, "+
+			"so other servers would continue as a separate cluster: stop them first, and run `skiff rejoin` on each box afterwards. "+
 			"If the keys were stolen, run `skiff certificate replace-all` again when all have rejoined")
 	}
 	return archive, r.Close, nil

@@ -18,7 +18,7 @@ import (
 func benchmarkFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "cis", Usage: "check the running cluster against the CIS Kubernetes Benchmark " + cis.Version},
-		&cli.StringFlag{Name: flagKubeconfig, Usage: "administrator's kubeconfig for --cis (default: KUBECONFIG, or the one of the server in data-dir)"},
+		&cli.StringFlag{Name: flagKubeconfig, Usage: "administrator's kubeconfig for --cis (default: KUBECONFIG, or that of the server in data-dir)"},
 		&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output format of --cis: json (default: text)"},
 	}
 }

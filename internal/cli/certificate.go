@@ -22,7 +22,7 @@ func certificateCommand() *cli.Command {
 	)
 	subcommands := []*cli.Command{
 		{Name: "status", Usage: "show certificates, and the progress of a CA rotation", UsageText: "skiff certificate status", Flags: adminFlags(), Action: showCertificates},
-		{Name: "rotate-ca", Usage: "replace all CAs step by step, without an interruption; after a theft, use replace-all", UsageText: "skiff certificate rotate-ca [--finish [--force]]", Flags: rotate, Action: rotateAuthorities},
+		{Name: "rotate-ca", Usage: "replace all CAs step by step, without downtime; after a theft, use replace-all", UsageText: "skiff certificate rotate-ca [--finish [--force]]", Flags: rotate, Action: rotateAuthorities},
 		replaceAllCommand(),
 	}
 	return &cli.Command{
@@ -83,8 +83,8 @@ var phases = map[carotation.Phase]string{
 	"":                  "The CAs have never been replaced.",
 	carotation.Trusting: "The CAs are being replaced: the servers are starting to trust the new ones.",
 	carotation.Signing:  "The new CAs sign all certificates; the old ones are still trusted. Once all servers and nodes are up to date, run: skiff certificate rotate-ca --finish",
-	carotation.Retired: "The CAs have been replaced, and all earlier join tokens are invalid. The old key of service account tokens is accepted for 25 hours after that, " +
-		"and the keys of Secrets and the passphrase of backups are the same. If a server's disk was stolen, run: skiff certificate replace-all",
+	carotation.Retired: "The CAs have been replaced, and all earlier join tokens are invalid. The old signing key for service account tokens is accepted for 25 hours after that, " +
+		"and the encryption keys for Secrets and the backup passphrase are unchanged. If a server's disk was stolen, run: skiff certificate replace-all",
 	carotation.Preparing: "All keys are being replaced, but the old ones are still accepted. To see why, run: skiff certificate replace-all",
 	carotation.Locking:   "All keys are being replaced, and no tokens are accepted until then. To see why, run: skiff certificate replace-all",
 	carotation.Replaced:  "All keys have been replaced, and the old ones are no longer accepted.",

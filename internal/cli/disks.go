@@ -43,7 +43,7 @@ func followMove(dir string) {
 	}
 	if last, ok := m.LastPlace(dir); ok {
 		if err := install.FollowMove("/", last.Path, dir); err != nil {
-			slog.Warn("cannot record the new place of the data directory; run `skiff install` again", "err", err)
+			slog.Warn("cannot record the new location of the data directory; run `skiff install` again", "err", err)
 		}
 	}
 }

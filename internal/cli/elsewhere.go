@@ -42,9 +42,9 @@ var elsewhere = map[string]string{
 	"import":   "`skiff images import FILE` imports an image",
 	"load":     "`skiff images import FILE` imports an image",
 	"pull":     "`skiff images pull NAME` pulls an image",
-	"ctr":      "`skiff images` manages images, and `skiff kubectl` shows what runs",
-	"crictl":   "`skiff images` manages images, and `skiff kubectl` shows what runs",
-	"nerdctl":  "`skiff images` manages images, and `skiff kubectl` shows what runs",
+	"ctr":      "`skiff images` manages images, and `skiff kubectl` shows what is running",
+	"crictl":   "`skiff images` manages images, and `skiff kubectl` shows what is running",
+	"nerdctl":  "`skiff images` manages images, and `skiff kubectl` shows what is running",
 	"snapshot": "`skiff backup` makes, lists and restores backups",
 
 	"check-config":    "`skiff check` checks whether this box can run skiff",

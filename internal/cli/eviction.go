@@ -31,15 +31,15 @@ const (
 func evictionFlags() []cli.Flag {
 	return []cli.Flag{
 		listFlag(flagEvictionHard, "evict pods at once when less than this is left, SIGNAL<AMOUNT, such as memory.available<200Mi or nodefs.available<10%; other signals keep their defaults, and 0% turns one off"),
-		listFlag(flagEvictionSoft, "evict pods when less than this is left for a longer time, like "+flagEvictionHard),
-		listFlag(flagEvictionSoftGrace, "this time, SIGNAL=DURATION, for each signal in "+flagEvictionSoft),
+		listFlag(flagEvictionSoft, "evict pods when less than this is left for a grace period, like "+flagEvictionHard),
+		listFlag(flagEvictionSoftGrace, "the grace period, SIGNAL=DURATION, for each signal in "+flagEvictionSoft),
 		listFlag(flagEvictionReclaim, "how much more than the threshold to free, SIGNAL=AMOUNT"),
 		stringFlag(flagEvictionMaxGrace, "-1", "maximum number of seconds that a pod gets to stop when a soft threshold is met, -1 for the pod's own grace period"),
-		stringFlag(flagEvictionTransition, eviction.DefaultPressureTransitionPeriod.String(), "how long no new pods are accepted after something ran out"),
-		stringFlag(flagImageGCHigh, "", "disk usage in percent from which unused images are removed; default: 85, but only when less than 3 GiB are free"),
-		stringFlag(flagImageGCLow, "", "disk usage in percent at which the removal ends; default: 80, or 4 GiB free"),
+		stringFlag(flagEvictionTransition, eviction.DefaultPressureTransitionPeriod.String(), "how long no new pods are accepted after resource pressure has ended"),
+		stringFlag(flagImageGCHigh, "", "disk usage in percent at which unused images are removed; default: 85, but only when less than 3 GiB are free"),
+		stringFlag(flagImageGCLow, "", "disk usage in percent at which image removal stops; default: 80, or 4 GiB free"),
 		stringFlag(flagImageGCMinAge, "2m", "how long an image stays after it was pulled"),
-		stringFlag(flagImageGCMaxAge, "0", "remove images that were unused for this time, 0 for never"),
+		stringFlag(flagImageGCMaxAge, "0", "remove images that have been unused for this long, 0 for never"),
 		stringFlag(flagSwapBehavior, string(container.NoSwap), "whether containers may use swap space: "+string(container.NoSwap)+", or "+string(container.LimitedSwap)+" for burstable pods with cgroup v2"),
 	}
 }

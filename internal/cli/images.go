@@ -20,7 +20,7 @@ func imagesCommand() *cli.Command {
 		{
 			Name: "import", Usage: "import archives (docker save, OCI; .tar, .tar.gz, .tar.zst, .tar.bz2)",
 			UsageText: "skiff images import FILE...   (- reads standard input)",
-			Flags:     flags(&cli.StringSliceFlag{Name: "name", Usage: "further name for the archive's only image, such as app@sha256:..."}), Action: importImages,
+			Flags:     flags(&cli.StringSliceFlag{Name: "name", Usage: "additional name for the archive's only image, such as app@sha256:..."}), Action: importImages,
 		},
 		{
 			Name: "list", Usage: "list the images that containers can use", UsageText: "skiff images list",

@@ -32,7 +32,7 @@ func bundleCommand() *cli.Command {
 		Flags: []cli.Flag{
 			configFlag(), dataDirFlag(), platformFlag("platform of the boxes, such as linux/arm64; that of this box by default"),
 			&cli.StringSliceFlag{Name: "values", Usage: "file with values for the charts among the sources"},
-			&cli.StringSliceFlag{Name: "image", Usage: "further image, such as one that an operator starts"},
+			&cli.StringSliceFlag{Name: "image", Usage: "additional image, such as one that an operator starts"},
 			&cli.StringFlag{Name: "docker-config", Usage: "Docker's config.json with credentials"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "only print the images; FILE can be left out", DisableDefaultText: true},
 		},

@@ -25,10 +25,10 @@ skiff install --server https://HOST:6443 --token TOKEN [flags of skiff agent]
 skiff install server --server https://HOST:6443 --token TOKEN [flags of skiff server]`,
 		Description: `This copies the executable to /usr/local/bin, writes the flags to /etc/skiff/config.yaml, registers a
 service with the init system (systemd, OpenRC, procd or runit), starts it, and waits until it is ready.
-If anything fails, the box is as it was.
+If anything fails, all changes are rolled back.
 
 Run it again with a newer version to upgrade, or with other flags to change them. ` + "`skiff uninstall`" + `
-removes skiff, and keeps volumes and backups. ` + "`skiff rejoin`" + ` makes an agent a server, and back.`,
+removes skiff, and keeps volumes and backups. ` + "`skiff rejoin`" + ` turns an agent into a server, and vice versa.`,
 		Flags:  append(append(serverFlags(), agentOwnFlags()...), installFlags()...),
 		Action: runInstall,
 	}
@@ -39,7 +39,7 @@ const flagBinDir = "bin-dir"
 // installFlags returns the flags that are not settings of the service.
 func installFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.BoolFlag{Name: "no-start", Usage: "do not start the service now; a version that runs keeps running"},
+		&cli.BoolFlag{Name: "no-start", Usage: "do not start the service now; a running version is not stopped"},
 		&cli.BoolFlag{Name: "no-enable", Usage: "do not start the service when the box boots"},
 		&cli.StringFlag{Name: flagBinDir, Usage: "directory for the executable (default: /usr/local/bin or, if that is read-only, /opt/bin)"},
 	}

@@ -63,7 +63,7 @@ func nextSteps(program, kubeconfig string) string {
 func keepPassphrase(program string) string {
 	return fmt.Sprintf(`
 Backups of the cluster cannot be restored without their passphrase, and do not contain the data in volumes.
-Print the passphrase now, and keep it somewhere else than on this box:
+Print the passphrase now, and keep it somewhere other than this box:
 
   %s backup passphrase
 `, program)

@@ -51,7 +51,7 @@ func (k kept) list() (lines []string) {
 		}
 		line := fmt.Sprintf("%s %s/%s: %s", kind, v.Namespace, v.Claim, v.Path)
 		if v.UsedBy != "" {
-			line += " (not deleted here, because node " + v.UsedBy + " has used it last)"
+			line += " (not deleted here, because node " + v.UsedBy + " used it last)"
 		}
 		lines = append(lines, line)
 	}
@@ -67,7 +67,7 @@ func (k kept) list() (lines []string) {
 		switch folder, _, _ := strings.Cut(name, "/"); folder {
 		case datadir.BackupsDir:
 		case datadir.PassphrasesDir:
-			lines = append(lines, "passphrase of the backups, which have the cluster's keys: "+k.dir+"/"+name)
+			lines = append(lines, "passphrase of the backups, which contain the cluster's keys: "+k.dir+"/"+name)
 		default:
 			lines = append(lines, "state from before a restore or a rejoin: "+k.dir+"/"+name)
 		}
@@ -95,12 +95,12 @@ func offerKept(ctx context.Context, dir string) (offers []string) {
 	}
 	k := findKept(ctx, dir)
 	if slices.ContainsFunc(k.volumes, func(v volumeapi.Volume) bool { return v.Deleted.IsZero() }) {
-		offers = append(offers, "This box has volumes of an earlier installation. To take them over, run on a server: skiff volume undelete --all-orphaned")
+		offers = append(offers, "This box has volumes from an earlier installation. To take them over, run on a server: skiff volume undelete --all-orphaned")
 	} else if len(k.volumes) > 0 {
-		offers = append(offers, "This box has deleted volumes of an earlier installation. To see them, run on a server: skiff volume list --deleted")
+		offers = append(offers, "This box has deleted volumes from an earlier installation. To see them, run on a server: skiff volume list --deleted")
 	}
 	if len(k.backups) > 0 {
-		offers = append(offers, "This box has a backup of an earlier installation. To go back to that cluster: skiff backup restore"+dataDirArgument(dir)+" "+k.newestBackup())
+		offers = append(offers, "This box has a backup from an earlier installation. To go back to that cluster: skiff backup restore"+dataDirArgument(dir)+" "+k.newestBackup())
 	}
 	return offers
 }

@@ -17,7 +17,7 @@ func killallCommand() *cli.Command {
 		Usage:     "stop skiff and its containers, and delete nothing",
 		UsageText: "skiff killall",
 		Description: `Containers and the ingress proxy keep running when only the server or agent stops. This stops them as
-well, after 10 s by force, and unmounts their volumes, so that the data directory can be copied or its
+well (by force after 10 s), and unmounts their volumes, so that the data directory can be copied or its
 disk unmounted. The next start of skiff, also at boot, starts the pods again.`,
 		Flags:  []cli.Flag{configFlag(), dataDirFlag()},
 		Action: runKillall,
@@ -38,7 +38,7 @@ func runKillall(c *cli.Context) error {
 	if err := killAll(c, dir); err != nil {
 		return fmt.Errorf("killall: %w", err)
 	}
-	fmt.Fprintf(c.App.Writer, "Nothing runs from %s any more.\n", dir)
+	fmt.Fprintf(c.App.Writer, "Nothing is running from %s any more.\n", dir)
 	return nil
 }
 

@@ -73,7 +73,7 @@ func (p *parser) kubelet() kubelet.Options {
 	for _, s := range p.list(flagUnsafeSysctls) {
 		ns, name, prefix := sysctl.GetNamespace(s)
 		if ns == sysctl.UnknownNamespace {
-			p.badf(flagUnsafeSysctls, "%s is not separate for each pod, so it would change the whole box", s)
+			p.badf(flagUnsafeSysctls, "%s is not namespaced, so it would change the whole box", s)
 		}
 		if prefix {
 			name += "*"
@@ -99,7 +99,7 @@ func (p *parser) credentialProviders() *provider.Providers {
 		return nil
 	}
 	if config == "" || dir == "" {
-		p.badf(flagProviderConfig, "needs --%s, and the other way round", flagProviderBinDir)
+		p.badf(flagProviderConfig, "needs --%s, and vice versa", flagProviderBinDir)
 		return nil
 	}
 	providers, err := provider.Load(config, dir)

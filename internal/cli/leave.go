@@ -49,11 +49,11 @@ func planLeaving(ctx context.Context, dir string, marker *datadir.Marker, runnin
 	if force {
 		return l, nil
 	}
-	return nil, fmt.Errorf("cannot find out which other servers the cluster has: %w; nothing was removed; `skiff uninstall --force` removes this one nevertheless, %s", err, forceCost)
+	return nil, fmt.Errorf("cannot find out which other servers the cluster has: %w; nothing was removed; `skiff uninstall --force` removes this one anyway, %s", err, forceCost)
 }
 
 // forceCost says what happens to the cluster if a server is removed by force.
-const forceCost = "but others then lack its vote and may become read-only"
+const forceCost = "but the others may then lose quorum and become read-only"
 
 func (l *leaving) close() {
 	if l.leaver != nil {
@@ -111,7 +111,7 @@ func (l *leaving) run(ctx context.Context) (notes []string, err error) {
 		return nil, nil
 	case len(l.place.Servers) == 0:
 		for _, witness := range l.place.Witnesses {
-			notes = append(notes, fmt.Sprintf("the witness %s has no cluster any more; run there: skiff uninstall --force", witness))
+			notes = append(notes, fmt.Sprintf("the witness %s no longer has a cluster; on that box, run: skiff uninstall --force", witness))
 		}
 		return notes, nil
 	}
@@ -142,7 +142,7 @@ func (l *leaving) leaveAsServer(ctx context.Context) ([]string, error) {
 		l.failed = true
 		return l.stillCounted(), nil
 	}
-	advice := "; nothing was removed; `skiff uninstall --force` removes this server nevertheless, " + forceCost
+	advice := "; nothing was removed; `skiff uninstall --force` removes this server anyway, " + forceCost
 	if silent := (*membership.SilentError)(nil); errors.As(err, &silent) {
 		advice = "; nothing was removed; start another server first or, if all others are lost for good, run `skiff uninstall --force`, which removes the cluster"
 	}
@@ -151,5 +151,5 @@ func (l *leaving) leaveAsServer(ctx context.Context) ([]string, error) {
 
 // stillCounted says how to repair the cluster of a server that was removed by force.
 func (l *leaving) stillCounted() []string {
-	return []string{fmt.Sprintf("if the cluster has other servers, they still count this one: run there `skiff node remove %s` or, if they have no majority, restart one with `skiff server --recover`", l.marker.Node)}
+	return []string{fmt.Sprintf("if the cluster has other servers, they still count this one: run `skiff node remove %s` on one of them or, if they have no quorum, restart one with `skiff server --recover`", l.marker.Node)}
 }

@@ -38,7 +38,7 @@ func manifestCommand() *cli.Command {
 			Action: exportManifests,
 		},
 		{
-			Name: "apply", Usage: "apply the stored files again, which creates the objects that somebody has deleted", UsageText: apply,
+			Name: "apply", Usage: "apply the stored files again, which recreates deleted objects", UsageText: apply,
 			Flags: adminFlags(), Action: applyManifests,
 		},
 		{

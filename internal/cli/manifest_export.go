@@ -71,7 +71,7 @@ func sumOf(r io.Reader) (string, error) {
 // exportFile writes a file below dir. It never destroys one that is there, which may be newer than a restored store.
 func exportFile(out io.Writer, dir string, f manifests.StoredFile, force bool, download func(io.Writer) error) error {
 	if !filepath.IsLocal(f.Name) {
-		return errors.New("the name leads out of the directory")
+		return errors.New("the name points outside the directory")
 	}
 	path, note := filepath.Join(dir, f.Name), ""
 	if old, err := os.Open(path); err == nil {
@@ -90,7 +90,7 @@ func exportFile(out io.Writer, dir string, f manifests.StoredFile, force bool, d
 		if err := os.Link(path, kept); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
-		note = "; what was there is now " + kept
+		note = "; the previous file is now " + kept
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	} else if _, err := os.Lstat(path); err == nil {

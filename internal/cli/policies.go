@@ -29,7 +29,7 @@ const (
 func policyFlags() []cli.Flag {
 	names := slices.Sorted(maps.Keys(cpuOptions(&cpumanager.Options{})))
 	return []cli.Flag{
-		stringFlag(flagCPUPolicy, "none", "none, or static: containers of guaranteed pods that request whole CPUs get them for themselves"),
+		stringFlag(flagCPUPolicy, "none", "none, or static: containers of guaranteed pods that request whole CPUs get exclusive CPUs"),
 		listFlag(flagCPUOptions, "option of the static policy, NAME=true: "+strings.Join(names, ", ")),
 		stringFlag(flagMemoryPolicy, "None", "None, or Static: containers of guaranteed pods get their memory from as few NUMA nodes as possible"),
 		stringFlag(flagTopologyPolicy, string(topology.None), "how strictly a container's CPUs, memory and devices must be on the same NUMA nodes: none, best-effort, restricted, single-numa-node"),
@@ -52,7 +52,7 @@ func (p *parser) policies(k *kubelet.Options) {
 	cpu.Static = p.oneOf(flagCPUPolicy, "none", "static") == "static"
 	p.cpuOptions(cpu)
 	if cpu.Static && k.Reserved.Cpu().IsZero() && len(p.list(flagReservedCPUs)) == 0 {
-		p.badf(flagCPUPolicy, "static needs a CPU that no container gets for itself; set --%s, or cpu in --%s or --%s", flagReservedCPUs, flagKubeReserved, flagSystemReserved)
+		p.badf(flagCPUPolicy, "static needs at least one reserved CPU; set --%s, or cpu in --%s or --%s", flagReservedCPUs, flagKubeReserved, flagSystemReserved)
 	}
 	memory.Static = p.oneOf(flagMemoryPolicy, "None", "Static") == "Static"
 	if !memory.Static && len(memory.Reserved) > 0 {

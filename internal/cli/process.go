@@ -62,7 +62,7 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, run func(contex
 		return err
 	}
 	if err != nil {
-		slog.Warn("the stop before the restart has failed", "err", err)
+		slog.Warn("failed to stop cleanly before the restart", "err", err)
 	}
 	return member.Restart()
 }

@@ -156,7 +156,7 @@ func rejoinRole(c *cli.Context, dir string) (datadir.Role, error) {
 	}
 	was := roleOf(dir)
 	if was == "" {
-		return "", fmt.Errorf("rejoin: %s has not been in a cluster: join one with `skiff install` and the same flags, or correct --data-dir", dir)
+		return "", fmt.Errorf("rejoin: %s has never been in a cluster: join one with `skiff install` and the same flags, or correct --data-dir", dir)
 	}
 	return cmp.Or(role, was), nil
 }
@@ -202,7 +202,7 @@ func (j *rejoin) run(ctx context.Context) error {
 	defer cancel()
 	err := j.replace(limited)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		err = fmt.Errorf("the cluster has not answered in time, see `skiff status` on %s: %w", j.Server, err)
+		err = fmt.Errorf("the cluster did not respond in time, see `skiff status` on %s: %w", j.Server, err)
 	}
 	if err != nil && j.left && !j.committed {
 		return errors.Join(fmt.Errorf("%w; this box is no longer a server, and not an agent yet, but its containers keep running: run the command again", err), j.Close())
@@ -219,12 +219,12 @@ func (j *rejoin) replace(ctx context.Context) error {
 	own = own || j.Token.Hash == j.was.Authority
 	switch {
 	case !own && !j.Force:
-		return errors.New("the token is for another cluster than this box's: to move it there, which stops its pods, add --force")
+		return errors.New("the token is for a different cluster than this box's: to move it there, which stops its pods, add --force")
 	case j.Name != j.was.Node && !j.Force:
 		return fmt.Errorf("this box is the node %s: to rename it, which stops its pods, add --force", j.was.Node)
 	}
 	if !own || j.Name != j.was.Node {
-		j.notes = append(j.notes, fmt.Sprintf("If its former cluster still has this box as %[1]s, run there `skiff node remove %[1]s` for a server, or `skiff kubectl delete node %[1]s`. Its volumes: skiff volume list", j.was.Node))
+		j.notes = append(j.notes, fmt.Sprintf("If its former cluster still has this box as %[1]s, run `skiff node remove %[1]s` there for a server, or `skiff kubectl delete node %[1]s` for an agent. Its volumes: skiff volume list", j.was.Node))
 	}
 	role, authority := datadir.Agent, j.Token.Hash
 	if j.server != nil {
@@ -316,7 +316,7 @@ func (j *rejoin) leave(ctx context.Context) error {
 	}
 	j.left, j.notes = place.Member, append(j.notes, removal.Left...)
 	if place.Member && len(place.Servers)+len(place.Witnesses) == 2 {
-		j.notes = append(j.notes, "The cluster has two servers now, and needs both of them: use one or three.")
+		j.notes = append(j.notes, "The cluster has two servers now, and needs both for quorum: use one, or three for high availability.")
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func beginReplacing(ctx context.Context, dir string) (*replacing, error) {
 			return nil, err
 		}
 	} else if r.owner != nil && r.owner.Unit() != "" {
-		return nil, fmt.Errorf("%s is used by a service that `skiff install` has not made: run `systemctl stop %s` first; its containers keep running", dir, r.owner.Unit())
+		return nil, fmt.Errorf("%s is used by a service that `skiff install` did not create: run `systemctl stop %s` first; its containers keep running", dir, r.owner.Unit())
 	}
 	r.Replacement, err = datadir.NewReplacement(dir)
 	return r, err

@@ -61,7 +61,7 @@ func newReporter(c *cli.Context, dataDir string, as datadir.Role) (*reporter, er
 func publishState(dataDir string, as datadir.Role) *runstate.Writer {
 	w, err := runstate.Open(instance.Of(dataDir).RunDir(), as)
 	if err != nil && !errors.Is(err, runstate.ErrRunning) {
-		slog.Warn("other commands cannot see how skiff is", "err", err)
+		slog.Warn("other commands cannot see skiff's status", "err", err)
 	}
 	return w
 }
@@ -171,7 +171,7 @@ func (r *reporter) next(s server.Summary) []string {
 	if s.Kubeconfig != "" {
 		lines = append(lines, "your own kubectl:  export KUBECONFIG="+s.Kubeconfig)
 	}
-	return append(lines, "one more box:      "+joinLine("skiff", join.RoleAgent, s.URL, s.Token))
+	return append(lines, "add a node:        "+joinLine("skiff", join.RoleAgent, s.URL, s.Token))
 }
 
 // Stopping implements server.Observer.

@@ -39,7 +39,7 @@ func reservedFlags() []cli.Flag {
 		listFlag(flagSystemReserved, "resource to keep free for other programs on this box, like "+flagKubeReserved),
 		listFlag(flagReservedCPUs, "CPUs to keep free, such as 0-1,8; replaces cpu in "+flagKubeReserved+" and "+flagSystemReserved),
 		listFlag(flagReservedMemory, "on which NUMA node to keep memory and huge pages free, NODE:RESOURCE=QUANTITY; default: all on the first one"),
-		listFlag(flagEnforce, "what is limited to its share of the box: "+strings.Join(enforceable, ", "), "pods"),
+		listFlag(flagEnforce, "where to enforce Node Allocatable: "+strings.Join(enforceable, ", "), "pods"),
 		stringFlag(flagKubeReserved+suffixCgroup, "", "existing cgroup to limit to "+flagKubeReserved+", such as /system.slice/skiff.service"),
 		stringFlag(flagSystemReserved+suffixCgroup, "", "existing cgroup to limit to "+flagSystemReserved+", such as /user.slice"),
 	}

@@ -192,7 +192,7 @@ func (r *restore) report(out io.Writer) {
 	}
 	list(r.configFile+" was restored without", r.config.omitted)
 	list("Your files were not changed. These differ in the backup, whose copies are in "+r.leftIn, r.left)
-	list("These volumes are not in the backup, and were kept; `skiff volume undelete NAMESPACE/CLAIM` brings one back", r.newerVolumes())
+	list("These volumes are not in the backup, and were kept; `skiff volume undelete NAMESPACE/PVC` brings one back", r.newerVolumes())
 	fmt.Fprintln(out, "Next:")
 	for i, step := range r.steps() {
 		fmt.Fprintf(out, "  %d. %s\n", i+1, step)
@@ -228,7 +228,7 @@ func (r *restore) steps() (steps []string) {
 		steps = append(steps, "Stop the other servers, which still use the unchanged state in etcd. Set datastore-endpoint to an etcd without a cluster, or leave it out for the embedded store")
 	}
 	if r.aside == "" && !r.inEtcd {
-		steps = append(steps, "Stop the old servers if they still run; otherwise this one gives way to them, and takes no writes")
+		steps = append(steps, "Stop the old servers if they still run; otherwise this one gives way to them, and refuses writes")
 	}
 	if r.service == nil {
 		steps = append(steps, "Start the server: skiff install, or skiff server (with --datastore-endpoint to keep the state in etcd)")
@@ -238,11 +238,11 @@ func (r *restore) steps() (steps []string) {
 	}
 	if at, err := netip.ParseAddrPort(r.contents.Header.Address); err == nil && r.node == r.contents.Header.Node && hostnet.CheckOwn("", at.Addr()) != nil {
 		if now, err := (hostnet.Selector{}).Find(); err == nil {
-			steps = append(steps, fmt.Sprintf("Tell the agents that know the server as %s its new address, there: skiff install --server https://%s", at, netip.AddrPortFrom(now[0], at.Port())))
+			steps = append(steps, fmt.Sprintf("On the agents that know the server as %s, set its new address: skiff install --server https://%s", at, netip.AddrPortFrom(now[0], at.Port())))
 		}
 	}
 	return append(steps,
-		"Bring each other server back, there: "+datadir.RejoinCommand(datadir.Server)+", with this box as HOST, and a token from `skiff token create --role server` here",
-		"Restart the agents that `skiff kubectl get nodes` lacks after a minute: they joined after the backup",
+		"On each of the other servers, run: "+datadir.RejoinCommand(datadir.Server)+", with this box as HOST, and a token from `skiff token create --role server` here",
+		"Restart the agents that are missing from `skiff kubectl get nodes` after a minute: they joined after the backup",
 		"See which volumes on all nodes are newer than the backup (Orphaned): skiff volume list")
 }

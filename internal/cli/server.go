@@ -28,7 +28,7 @@ func serverCommand() *cli.Command {
 		Usage:     "run a cluster on this box, or join one as another server",
 		UsageText: "skiff server [flags]\nskiff server --server https://HOST:6443 --token TOKEN [flags]",
 		Description: `Without --server, this box starts a new cluster. With --server, it joins the cluster of
-HOST as another server: three servers survive the loss of any one. The token comes from
+HOST as another server, for high availability: three servers survive the loss of any one. The token comes from
 
     skiff token create --role server
 
@@ -80,7 +80,7 @@ func stopInTime(ctx context.Context, patience time.Duration, dir string, run fun
 	case err := <-ended:
 		return err
 	case <-time.After(patience - noteTime):
-		return fmt.Errorf("some parts did not stop within %s; exiting anyway, the next start cleans up%s", patience, noteStuck(dir))
+		return fmt.Errorf("some components did not stop within %s; exiting anyway, the next start cleans up%s", patience, noteStuck(dir))
 	}
 }
 

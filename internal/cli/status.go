@@ -23,10 +23,10 @@ import (
 func statusCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "status",
-		Usage:     "show what runs on this box, what is wrong, and what to do",
+		Usage:     "show what is running on this box, what is wrong, and what to do",
 		UsageText: "skiff status [-o json]",
 		Description: `The exit code is 0 if nothing is wrong, 1 if there are problems, 3 if the server or agent is not running or
-not ready yet, and 4 if only root may know.`,
+not ready yet, and 4 if only root can read the status.`,
 		Flags:  withHiddenSettings(append(adminFlags(), &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output format: json (default: text)"})),
 		Action: runStatus,
 	}

@@ -32,7 +32,7 @@ func supportCommand() *cli.Command {
 		UsageText: "skiff support [FILE]",
 		Description: `The archive has this box's versions, status, configuration and log and, if a server answers, the state
 of the cluster's nodes and workloads. It has names and addresses, but no keys, tokens, Secrets,
-ConfigMaps, variables, commands or logs of pods. Of messages, it only has Skiff's own words, names and
+ConfigMaps, variables, commands or logs of pods. In messages, it keeps only Skiff's own words, names and
 numbers; all else becomes a placeholder such as ~3fa2c1. Nothing is sent anywhere.`,
 		Flags:  withHiddenSettings(adminFlags()),
 		Action: runSupport,
@@ -68,7 +68,7 @@ func supportOptions(c *cli.Context) (support.Options, error) {
 	}
 	box.Public = true
 	dir := box.Instance.DataDir
-	o := support.Options{DataDir: dir, RunDir: instance.Of(dir).RunDir(), LogCommand: box.Instance.Log, NoAPI: errors.New("no server runs on this box, or it has no credentials")}
+	o := support.Options{DataDir: dir, RunDir: instance.Of(dir).RunDir(), LogCommand: box.Instance.Log, NoAPI: errors.New("no server is running on this box, or it has no credentials")}
 	if box.Client != nil {
 		o.API = box.Client.Discovery().RESTClient()
 	}

@@ -28,7 +28,7 @@ func replaceAllCommand() *cli.Command {
 		Description: `Run it on a server. It replaces the CAs, the keys of service account tokens and of Secrets, all join tokens,
 the keys that Skiff made for Ingresses, and the passphrase of backups, and makes a new backup. All copies of
 the kubeconfig, and all certificates of users, stop working. Pods keep running, but the API refuses them for
-some seconds, until they have new tokens. It lists what only you can replace. If it is interrupted, run it again.`,
+a few seconds, until they have new tokens. It lists what only you can replace. If it is interrupted, run it again.`,
 		Flags: []cli.Flag{
 			configFlag(), dataDirFlag(),
 			&cli.StringSliceFlag{Name: "remove", Usage: "server that was stolen or is gone for good, to remove with its node first"},
@@ -142,9 +142,9 @@ func (t *theft) replace(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("the replacement is not finished, run this again: %w", err)
 	case len(behind) > 0 && s.Phase.IsReplacing():
-		return fmt.Errorf("the replacement waits for %s, and pods may not be able to use the API until then: start it or, if it is gone for good, run this again with --remove %s", strings.Join(behind, " and "), behind[0])
+		return fmt.Errorf("the replacement is waiting for %s, and pods may not be able to use the API until then: start it or, if it is gone for good, run this again with --remove %s", strings.Join(behind, " and "), behind[0])
 	}
-	return errors.New("the replacement is not finished: see the log of the leading server, and run this again")
+	return errors.New("the replacement is not finished: see the leader's log, and run this again")
 }
 
 // remove removes a server. A mistyped name is an error, because the stolen server would get the new keys.

@@ -111,10 +111,10 @@ Backups have a new passphrase. Store it elsewhere, and keep the old one for the 
 	}
 	fmt.Fprintln(w, "Restoring an older backup brings the stolen keys back: run this command again after that.")
 	if len(r.servers) > 0 {
-		fmt.Fprintf(w, "\nThese servers do not have all new keys: %s. If you do not know one, remove it with `skiff node remove`.\n", strings.Join(r.servers, ", "))
+		fmt.Fprintf(w, "\nThese servers do not have all new keys: %s. If you do not recognize one, remove it with `skiff node remove`.\n", strings.Join(r.servers, ", "))
 	}
 	if len(r.nodes) > 0 {
-		fmt.Fprintf(w, "\nThese nodes have not answered: %s. They get the new CAs when they return; until then, they trust the stolen ones.\n", strings.Join(r.nodes, ", "))
+		fmt.Fprintf(w, "\nThese nodes did not respond: %s. They get the new CAs when they return; until then, they trust the stolen ones.\n", strings.Join(r.nodes, ", "))
 	}
 	fmt.Fprintln(w, "\nOnly you can replace:")
 	if len(r.secrets) > 0 {
@@ -131,7 +131,7 @@ Backups have a new passphrase. Store it elsewhere, and keep the old one for the 
   * all copies of %s, the certificates of users, and service account tokens that are used outside of the cluster
   * the cluster's own CA for Ingresses, on the clients that trust it
 
-Whatever the thief has changed in the cluster is still there. Look for what you do not know, remove it, and run this command again:
+Whatever the thief has changed in the cluster is still there. Look for anything you do not recognize, remove it, and run this command again:
 
     skiff node list
     skiff kubectl get nodes,pods,cronjobs,clusterrolebindings,rolebindings,mutatingwebhookconfigurations,validatingwebhookconfigurations -A

@@ -127,7 +127,7 @@ func printToken(c *cli.Context, t pki.Token, command string) {
 	case c.Bool("print-join-command"):
 		fmt.Fprintln(c.App.Writer, command)
 	case command != "":
-		fmt.Fprintf(c.App.Writer, "%s\n\nOn the box that is to join:\n\n  %s\n", t, command)
+		fmt.Fprintf(c.App.Writer, "%s\n\nOn the box that you want to add:\n\n  %s\n", t, command)
 	default:
 		fmt.Fprintln(c.App.Writer, t)
 	}

@@ -31,16 +31,16 @@ func uninstallCommand() *cli.Command {
 		Description: `A server or node leaves its cluster first; the last server's cluster is removed with it. Then this
 stops the server or agent that uses the data directory, and removes the containers with their
 networks, mounts and cgroups, the kernel rules, the cluster's state and the kubeconfig. It also removes
-what ` + "`skiff install`" + ` has made: the service, the configuration and the executable. A service that
-you have made yourself must be disabled first.
+what ` + "`skiff install`" + ` created: the service, the configuration and the executable. A service that
+you created yourself must be disabled first.
 
 Volumes, their trash and backups stay, and a new installation offers to take them over. Files that
-skiff has not made always stay, also in its own folders.`,
+skiff did not create always stay, also in its own folders.`,
 		Flags: append([]cli.Flag{
 			configFlag(), dataDirFlag(),
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask for confirmation", DisableDefaultText: true},
 			&cli.BoolFlag{Name: flagDeleteData, Usage: "also delete this box's volumes, their trash and the backups in the data directory, for good", DisableDefaultText: true},
-			&cli.BoolFlag{Name: "force", Usage: "go on if a disk is missing, or a server cannot leave its cluster; the others then lack its vote, and may become read-only", DisableDefaultText: true},
+			&cli.BoolFlag{Name: "force", Usage: "continue if a disk is missing, or a server cannot leave its cluster; the others may then lose quorum and become read-only", DisableDefaultText: true},
 		}, kubeconfigFlags("administrator's kubeconfig, if data-dir does not record its path")...),
 		Action: runUninstall,
 	}

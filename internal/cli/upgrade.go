@@ -179,7 +179,7 @@ func upgradeTarget(c *cli.Context, spec *upgrade.Spec) (map[release.Archive]stri
 			return nil, fmt.Errorf("upgrade: %s: %w", path, err)
 		}
 		if spec.Version != "" && a.Version != spec.Version {
-			return nil, usagef("upgrade: %s has %s, but the file before it %s; name the archives of one release", path, a.Version, spec.Version)
+			return nil, usagef("upgrade: %s has %s, but the previous file has %s; name the archives of one release", path, a.Version, spec.Version)
 		}
 		spec.Version, files[a] = a.Version, path
 	}

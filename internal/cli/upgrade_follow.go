@@ -45,7 +45,7 @@ func followUpgrade(ctx context.Context, w io.Writer, get func(context.Context) (
 			}
 		}
 		if time.Since(answered) > patience {
-			return fmt.Errorf("upgrade: there is no news of the upgrade; see `skiff status`: %w", cmp.Or(err, errors.New("no controller has taken it up")))
+			return fmt.Errorf("upgrade: cannot get the upgrade's status; see `skiff status`: %w", cmp.Or(err, errors.New("no controller has picked it up")))
 		}
 		if !chans.Sleep(ctx, followInterval) {
 			return errors.New("upgrade: the cluster continues without this command; `skiff upgrade` shows the progress again")
@@ -77,7 +77,7 @@ func showUpgrade(w io.Writer, shown *upgrade.Status, s upgrade.Status, blocked t
 	case s.Phase == upgrade.Failed:
 		return true, fmt.Errorf("upgrade: %s", s.Message)
 	case s.Phase == upgrade.Scheduled:
-		say("The cluster continues then by itself; `skiff upgrade` shows the progress.")
+		say("The cluster will then continue automatically; `skiff upgrade` shows the progress.")
 		return true, nil
 	case s.Phase == upgrade.Blocked && blocked > blockedPatience:
 		for _, n := range s.Nodes {
@@ -85,7 +85,7 @@ func showUpgrade(w io.Writer, shown *upgrade.Status, s upgrade.Status, blocked t
 				say("  %s: %s", n.Name, n.Message)
 			}
 		}
-		return true, fmt.Errorf("upgrade: %d of %d nodes run %s; the cluster continues by itself when it can, and `skiff upgrade` shows the progress", s.Upgraded, s.Total, s.Version)
+		return true, fmt.Errorf("upgrade: %d of %d nodes run %s; the cluster continues automatically when it can, and `skiff upgrade` shows the progress", s.Upgraded, s.Total, s.Version)
 	}
 	return s.Phase == upgrade.Complete, nil
 }

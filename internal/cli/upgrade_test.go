@@ -39,7 +39,7 @@ func TestFollowUpgrade(t *testing.T) {
 		"upgrade: it has crashed":                            {upgrade.Status{Phase: upgrade.Failed, Message: "it has crashed"}},
 		"shows the progress.\n<nil>":                         {upgrade.Status{Phase: upgrade.Scheduled}},
 		"`skiff status`: connection refused":                 {blocked, down},
-		"no controller has taken it up":                      {stale},
+		"no controller has picked it up":                     {stale},
 		"upgrade: the Upgrade was deleted; n":                {apierrors.NewNotFound(upgrade.Resource.GroupResource(), upgrade.Name)},
 	} {
 		synctest.Test(t, func(t *testing.T) {

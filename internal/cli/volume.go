@@ -35,25 +35,25 @@ func volumeCommand() *cli.Command {
 		{
 			Name: "list", Usage: "list the local volumes of all nodes, or their trash", UsageText: "skiff volume list [--deleted] [-o json]", Action: listVolumes,
 			Description: `A volume is Orphaned if a node has its data, but the cluster does not know it, as after a restore or a new
-installation. It is Missing if it is the other way round.`,
+installation. It is Missing if the cluster knows it, but its data is gone.`,
 			Flags: flags(toggle("deleted", "list the volumes in the trash"), &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output format: json (default: text)"}),
 		},
 		{
-			Name: "undelete", Usage: "bring back a deleted, orphaned or released volume with its claim", Action: undeleteVolumes,
-			UsageText:   "skiff volume undelete NAMESPACE/CLAIM|VOLUME... [--as NAMESPACE/CLAIM] [--replace]\nskiff volume undelete --all-orphaned [--replace]",
+			Name: "undelete", Usage: "bring back a deleted, orphaned or released volume with its PersistentVolumeClaim (PVC)", Action: undeleteVolumes,
+			UsageText:   "skiff volume undelete NAMESPACE/PVC|VOLUME... [--as NAMESPACE/PVC] [--replace]\nskiff volume undelete --all-orphaned [--replace]",
 			Description: "This creates the PersistentVolume, the PersistentVolumeClaim and, if it is gone, an empty namespace. Then apply the application again.",
 			Flags: flags(
-				&cli.StringFlag{Name: "as", Usage: "give the volume to a new claim with this NAMESPACE/NAME (default: the one that it had)"},
-				toggle("replace", "if the claim exists, delete it and its pods first; its volume goes to the trash"),
+				&cli.StringFlag{Name: "as", Usage: "give the volume to a new PVC with this NAMESPACE/NAME (default: the one that it had)"},
+				toggle("replace", "if the PVC exists, delete it and its pods first; its volume goes to the trash"),
 				toggle("all-orphaned", "bring back all orphaned volumes"),
 			),
 		},
 		{
-			Name: "delete", Usage: "move an orphaned volume to the trash", UsageText: "skiff volume delete NAMESPACE/CLAIM|VOLUME...", Action: deleteVolumes, Flags: flags(),
+			Name: "delete", Usage: "move an orphaned volume to the trash", UsageText: "skiff volume delete NAMESPACE/PVC|VOLUME...", Action: deleteVolumes, Flags: flags(),
 		},
 		{
 			Name: "purge", Usage: "erase volumes that are in the trash, for good", Action: purgeVolumes,
-			UsageText: "skiff volume purge NAMESPACE/CLAIM|VOLUME... [--yes]\nskiff volume purge --all [--namespace NAME] [--yes]",
+			UsageText: "skiff volume purge NAMESPACE/PVC|VOLUME... [--yes]\nskiff volume purge --all [--namespace NAME] [--yes]",
 			Flags:     flags(toggle("all", "empty the trash"), &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask for confirmation", DisableDefaultText: true}),
 		},
 	}

@@ -50,13 +50,13 @@ func (s selection) choose(c *cli.Context) (*volumeClient, []volumeadmin.Volume, 
 		named, fitting := slices.DeleteFunc(slices.Clone(client.volumes), other), slices.DeleteFunc(client.in(s.states...), other)
 		switch {
 		case len(named) == 0:
-			return nil, nil, fmt.Errorf("volume %s: there is no volume %s%s `skiff volume list` and `skiff volume list --deleted` show their claims as NAMESPACE/CLAIM",
+			return nil, nil, fmt.Errorf("volume %s: there is no volume %s%s `skiff volume list` and `skiff volume list --deleted` show their PVCs as NAMESPACE/PVC",
 				c.Command.Name, name, cmp.Or(s.suggest(client, name), ";"))
 		case len(fitting) == 0:
 			return nil, nil, fmt.Errorf("volume %s: %s is not %s, but %s; nothing was changed", c.Command.Name, name, s.what, named[0].State)
 		case len(fitting) > 1:
 			_ = writeVolumes(c.App.ErrWriter, fitting, time.Now()) // the error follows in any case
-			return nil, nil, fmt.Errorf("volume %s: %s stands for these %d volumes: name one of them by its VOLUME; nothing was changed", c.Command.Name, name, len(fitting))
+			return nil, nil, fmt.Errorf("volume %s: %s matches these %d volumes: name one of them by its VOLUME; nothing was changed", c.Command.Name, name, len(fitting))
 		}
 		chosen = append(chosen, fitting[0])
 	}
@@ -93,7 +93,7 @@ func undeleteVolumes(c *cli.Context) error {
 	for _, v := range chosen {
 		rival := func(o volumeadmin.Volume) bool { return o.ClaimKey() == v.ClaimKey() && o.Path != v.Path }
 		if slices.ContainsFunc(chosen, rival) {
-			errs = append(errs, fmt.Errorf("volume undelete: claim %s has had several volumes; for the one that was created %s: skiff volume undelete %s", v.ClaimKey(), ago(v.Created, time.Now()), v.Name))
+			errs = append(errs, fmt.Errorf("volume undelete: PVC %s has had several volumes; for the one that was created %s: skiff volume undelete %s", v.ClaimKey(), ago(v.Created, time.Now()), v.Name))
 			continue
 		}
 		if why := client.doubt(v); why != "" {
@@ -112,17 +112,17 @@ func (c *volumeClient) doubt(v volumeadmin.Volume) string {
 		return ""
 	}
 	if len(c.unasked) > 0 && c.Args().Present() && !c.IsSet("node") {
-		return fmt.Sprintf("node %s has a volume of claim %s, but node %s may have another one", v.Node, v.ClaimKey(), c.unasked[0])
+		return fmt.Sprintf("node %s has a volume of PVC %s, but node %s may have another one", v.Node, v.ClaimKey(), c.unasked[0])
 	}
 	for _, present := range c.all {
 		switch claim := cmp.Or(c.String("as"), v.ClaimKey()); {
 		case !c.Bool("replace") || present.ClaimKey() != claim || present.Name == v.Name || !slices.Contains(claimed, present.State):
 		case present.Chosen: // the same command must not swap the volumes back
-			return fmt.Sprintf("claim %s has the volume that was chosen for it", claim)
+			return fmt.Sprintf("PVC %s has the volume that was chosen for it", claim)
 		case v.Created.After(present.Created) && !present.Created.IsZero():
-			return fmt.Sprintf("the present volume of claim %s is the older one, so this one may be the empty one", claim)
+			return fmt.Sprintf("the current volume of PVC %s is the older one, so this one may be the empty one", claim)
 		case present.Node != v.Node:
-			return fmt.Sprintf("claim %s is on node %s, and its pods and their Secrets would move to node %s", claim, present.Node, v.Node)
+			return fmt.Sprintf("PVC %s is on node %s, and its pods and their Secrets would move to node %s", claim, present.Node, v.Node)
 		}
 	}
 	return ""
@@ -142,22 +142,22 @@ func (c *volumeClient) undelete(v volumeadmin.Volume) error {
 		}
 		switch waited := time.Since(began); {
 		case outcome.Waiting == "":
-			fmt.Fprintf(c.App.Writer, "Claim %s has volume %s on node %s again.\n", o.As, v.Name, v.Node)
+			fmt.Fprintf(c.App.Writer, "PVC %s has volume %s on node %s again.\n", o.As, v.Name, v.Node)
 			for _, had := range c.in(volumeadmin.State(corev1.VolumeBound)) {
 				if had.ClaimKey() == o.As {
-					fmt.Fprintf(c.App.Writer, "It no longer has volume %[1]s, which goes to the trash unless it is retained. To change back: skiff volume undelete %[1]s --replace\n", had.Name)
+					fmt.Fprintf(c.App.Writer, "It no longer has volume %[1]s, which goes to the trash unless it is retained. To undo this: skiff volume undelete %[1]s --replace\n", had.Name)
 				}
 			}
 			return nil
 		case waited > undeleteTime:
-			return fmt.Errorf("volume undelete: still waiting for %s; the data is safe, and the same command continues", outcome.Waiting)
+			return fmt.Errorf("volume undelete: still waiting for %s; the data is safe, and you can run the same command to continue", outcome.Waiting)
 		case waited > 2*time.Second && outcome.Waiting != said:
 			said = outcome.Waiting
 			fmt.Fprintf(c.App.ErrWriter, "Waiting for %s.\n", said)
 		}
 		select {
 		case <-c.Done():
-			return errors.New("volume undelete: interrupted; the data is safe, and the same command continues")
+			return errors.New("volume undelete: interrupted; the data is safe, and you can run the same command to continue")
 		case <-time.After(undeletePoll):
 		}
 	}
@@ -168,7 +168,7 @@ func deleteVolumes(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return client.orderEach(chosen, "Moved volume %s of claim %s to the trash.\n")
+	return client.orderEach(chosen, "Moved volume %s of PVC %s to the trash.\n")
 }
 
 func purgeVolumes(c *cli.Context) error {
@@ -192,7 +192,7 @@ func purgeVolumes(c *cli.Context) error {
 			return errors.New("volume purge: nothing was erased")
 		}
 	}
-	return client.orderEach(chosen, "Erased volume %s of claim %s.\n")
+	return client.orderEach(chosen, "Erased volume %s of PVC %s.\n")
 }
 
 // orderEach sends the command's order for each volume. done formats its name and its claim.

@@ -104,7 +104,7 @@ func newAuthorityState(data []byte, key *ecdsa.PrivateKey) (*authorityState, err
 	return s, nil
 }
 
-var errForeignKey = errors.New("certificate and key do not belong together")
+var errForeignKey = errors.New("certificate and key do not match")
 
 func selfSigned(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, c.RawSubject) }
 
@@ -128,7 +128,7 @@ func openAuthority(dir, name string) (*Authority, error) {
 	}
 	state, err := newAuthorityState(data, key)
 	if errors.Is(err, errForeignKey) {
-		return nil, fmt.Errorf("%s and %s do not belong together; restore both from a backup", crt, keyPath)
+		return nil, fmt.Errorf("%s and %s do not match; restore both from a backup", crt, keyPath)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", crt, err)

@@ -108,7 +108,7 @@ func checkSignature(text, signature []byte, key string) error {
 		return fmt.Errorf("%s is damaged (%w); %s", SignatureFile, err, again)
 	}
 	if s.KeyID != public.ID() {
-		return fmt.Errorf("%s was signed with another key than the one in this executable; download the release from its official address", SumsFile)
+		return fmt.Errorf("%s was signed with a different key than the one in this executable; download the release from its official address", SumsFile)
 	}
 	if s.Algorithm != minisign.HashEdDSA || !minisign.Verify(public, text, signature) {
 		return fmt.Errorf("the signature of %s is wrong, so somebody has changed it; download the release from its official address", SumsFile)

@@ -102,7 +102,7 @@ func TestVerify(t *testing.T) {
 			}
 		}, "more than any file of a release"},
 		{"changed list", func(t *testing.T, dir string) { write(t, dir, SumsFile, list(map[string]string{"LICENSE": "x"})) }, "the signature of SHA256SUMS is wrong"},
-		{"another key", func(t *testing.T, dir string) { sign(t, dir, list(files), other) }, "signed with another key"},
+		{"another key", func(t *testing.T, dir string) { sign(t, dir, list(files), other) }, "signed with a different key"},
 		{"another key with the same number", func(t *testing.T, dir string) {
 			sign(t, dir, list(files), other)
 			s, err := minisign.SignatureFromFile(at(dir, SignatureFile))

@@ -27,7 +27,7 @@ func (m *Member) obstacle(needsSpace bool) string {
 	case !m.runs(m.program):
 		return m.program + " has been replaced since it was started: restart it"
 	case unix.Access(dir, unix.W_OK) != nil || isFixed(m.program):
-		return m.program + " is read-only: replace it in the way in which it was installed, and restart it"
+		return m.program + " is read-only: replace it the same way it was installed, and restart it"
 	}
 	if needsSpace {
 		if err := checkSpace(dir, m.running.Size()); err != nil {

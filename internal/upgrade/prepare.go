@@ -28,7 +28,7 @@ func (m *Member) prepare(ctx context.Context, r Request, archive *io.LimitedRead
 		return err
 	}
 	if release.Compare(m.cfg.Version, want.Version) == 0 {
-		return fmt.Errorf("it runs %s already", m.cfg.Version)
+		return fmt.Errorf("it already runs %s", m.cfg.Version)
 	}
 	// A record without a phase lets a later start remove a candidate that is incomplete.
 	next := record{To: want.Version, Attempt: r.Attempt}

@@ -94,7 +94,7 @@ func (m *Member) lock() *os.File {
 // try runs the candidate until it exits, and returns nil if it was accepted by then.
 func (m *Member) try(ctx context.Context, r record) error {
 	if r.Starts++; r.Starts > maxStarts {
-		return fmt.Errorf("the box or the service was restarted %d times while the new version was tried", maxStarts)
+		return fmt.Errorf("the box or the service was restarted %d times while the new version was being tried", maxStarts)
 	}
 	file, err := os.Stat(m.candidate)
 	if err == nil {
@@ -120,7 +120,7 @@ func (m *Member) try(ctx context.Context, r record) error {
 	case running.Err() != nil:
 		return fmt.Errorf("the new version did not become Ready within %s", r.Timeout)
 	case ended == nil:
-		return fmt.Errorf("the new version does not start: %w", err)
+		return fmt.Errorf("the new version failed to start: %w", err)
 	}
 	return m.exitReason(ended)
 }
@@ -154,11 +154,11 @@ func (m *Member) exitReason(ended *os.ProcessState) error {
 	s, _ := runstate.Read(m.cfg.RunDir) // without it, there is the exit code
 	switch {
 	case s == nil || s.PID != ended.Pid():
-		return fmt.Errorf("the new version has ended before it was Ready: %s; the log on the box says more", ended)
+		return fmt.Errorf("the new version exited before it was Ready: %s; the log on the box says more", ended)
 	case s.Phase == runstate.Stopped: // by `skiff uninstall`, for example
 		return errStopped
 	}
-	return fmt.Errorf("the new version has ended (%s): %s", ended, s.Error)
+	return fmt.Errorf("the new version exited (%s): %s", ended, s.Error)
 }
 
 // Restart continues the upgrade after the server or agent has stopped. It starts the executable again in this

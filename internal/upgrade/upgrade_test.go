@@ -291,7 +291,7 @@ func TestReturnFromNewerKubernetes(t *testing.T) {
 	next := utilversion.MustParse(version.Kubernetes).AddMinor(1) // no later one gets a trial
 	b := started(t, `echo '{"format": 1, "kubernetes": "v`+next.String()+`", "node": "shed"}' >"$DIR/version"; exit 1`)
 	b.resume(t.Context())
-	b.hasFailed("has ended")
+	b.hasFailed("the new version exited")
 	if m, err := datadir.ReadMarker(b.dir); err != nil || m.Node != "shed" || b.m.isMarkedNewer() {
 		t.Errorf("the marker is %+v, %v", m, err)
 	}

@@ -10,7 +10,7 @@ import (
 // and, unless another one asks the same, a socket. The limit is that of CoreDNS in most clusters.
 const maxWaiting = 1000
 
-var errTooMany = errors.New("too many queries of this client wait for other DNS servers")
+var errTooMany = errors.New("too many queries from this client are waiting for other DNS servers")
 
 // slots distributes a fixed number of slots among clients. A client can have at most as many as are
 // free, so that a flood from some clients leaves slots for the others: a single client gets half of

@@ -152,7 +152,7 @@ func (s *supervisor) check(ctx context.Context, err error) (failed bool) {
 	}
 	s.health.failed(reason)
 	s.cfg.Logger.Error("the ingress proxy has failed, restarting it", "reason", what, "failures", s.failures, "in", wait, "output", output)
-	s.cfg.Warn("IngressProxyFailed", fmt.Sprintf("The ingress proxy %s. It is started again; the log on the node says more", what))
+	s.cfg.Warn("IngressProxyFailed", fmt.Sprintf("The ingress proxy %s. It is being restarted; see the log on the node", what))
 	return true
 }
 
@@ -162,15 +162,15 @@ func (s *supervisor) diagnose(r *running, err error) (reason, what string) {
 	case errors.Is(err, errHung):
 		return hung, fmt.Sprintf("did not respond for %s, and was killed", s.patience)
 	case !r.exitsWithin(drainTimeout + stopGrace):
-		return crashed, "broke off its connection to Skiff, and was killed"
+		return crashed, "dropped its connection to Skiff, and was killed"
 	case s.cfg.Limits.OOMKills() > r.oomKills:
 		return outOfMemory, fmt.Sprintf("was killed for lack of memory (its limit is %s)", printable.Bytes(memoryLimit()))
 	case r.status == nil:
 		return crashed, "has exited"
 	case r.status.Signaled():
-		return crashed, fmt.Sprintf("was ended by a signal (%s)", r.status.Signal())
+		return crashed, fmt.Sprintf("was terminated by a signal (%s)", r.status.Signal())
 	}
-	return crashed, fmt.Sprintf("has exited with the code %d", r.status.ExitStatus())
+	return crashed, fmt.Sprintf("exited with code %d", r.status.ExitStatus())
 }
 
 // endProcess kills a process, which may be nil.

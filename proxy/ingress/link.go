@@ -19,7 +19,7 @@ import (
 )
 
 // errHung means that the process has not read a command, or not answered it, in time.
-var errHung = errors.New("it does not respond")
+var errHung = errors.New("it is not responding")
 
 // link is Skiff's end of the connection to the proxy's process. It trusts nothing that it reads.
 type link struct {

@@ -262,7 +262,7 @@ func (p *process) end(grace time.Duration) error {
 	defer p.release()
 	if !p.exitsWithin(grace) {
 		if p.signal(syscall.SIGKILL); !p.exitsWithin(10 * time.Second) {
-			return fmt.Errorf("the process %d does not exit after SIGKILL", p.PID)
+			return fmt.Errorf("process %d did not exit after SIGKILL", p.PID)
 		}
 	}
 	return p.removeFiles()

@@ -304,7 +304,7 @@ func TestCrashLoop(t *testing.T) {
 	n.start(patience)
 	pid := n.awaitUp(0)
 	n.must(syscall.Kill(pid, syscall.SIGKILL))
-	n.awaitTold("IngressProxyFailed The ingress proxy was ended by a signal (killed)")
+	n.awaitTold("IngressProxyFailed The ingress proxy was terminated by a signal (killed)")
 	pid = n.awaitUp(pid)
 	n.expect(n.ask("GET h/"), "200 OK")
 

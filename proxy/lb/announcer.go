@@ -138,7 +138,7 @@ func (an *announcer) locate(wanted map[netip.Addr]bool) (addresses []netip.Addr,
 	}
 	onLinks, elsewhere, err := n.byInterface(addresses)
 	for _, a := range elsewhere {
-		warn(a, "it is in no network of the box")
+		warn(a, "it is not in any of the node's networks")
 	}
 	an.warned = warned
 	return addresses, onLinks, err

@@ -85,7 +85,7 @@ func (r *reporter) takeover(ctx context.Context, a netip.Addr, services []*corev
 func (r *reporter) skipped(ctx context.Context, a netip.Addr, why string, services []*corev1.Service) {
 	slog.Warn("not announcing the address of a load balancer: "+why, "address", a)
 	if r.limit.Allow() {
-		r.record(ctx, services, fmt.Sprintf("%x", a.AsSlice()), corev1.EventTypeWarning, "AddressNotAnnounced", fmt.Sprintf("node %s does not announce %s: %s", r.node, a, why))
+		r.record(ctx, services, fmt.Sprintf("%x", a.AsSlice()), corev1.EventTypeWarning, "AddressNotAnnounced", fmt.Sprintf("node %s is not announcing %s: %s", r.node, a, why))
 	}
 }
 

@@ -35,7 +35,7 @@ func Prepare(dataDir string, log *slog.Logger) (Config, error) {
 		if err == nil {
 			return false
 		}
-		log.Warn("pods cannot use a container runtime of this box; restart skiff when the cause is removed", "path", r.Path, "err", err)
+		log.Warn("pods cannot use a container runtime of this box; restart skiff after fixing the cause", "path", r.Path, "err", err)
 		return true
 	})
 	return Config{

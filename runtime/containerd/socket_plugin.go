@@ -106,7 +106,7 @@ func listenSocket(ctx context.Context, path string) (net.Listener, error) {
 		return nil, fmt.Errorf("containerd-socket: %w", err)
 	}
 	if conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path); err == nil {
-		return nil, errors.Join(fmt.Errorf("containerd-socket: another program listens on %s, choose another path", path), conn.Close())
+		return nil, errors.Join(fmt.Errorf("containerd-socket: another program is listening on %s, choose another path", path), conn.Close())
 	}
 	info, err := os.Lstat(path)
 	if err == nil && info.Mode().Type() != fs.ModeSocket {

@@ -87,7 +87,7 @@ func stepSocketInUse(t *testing.T, b *box) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if _, err := containerd.New(conf); err == nil || !strings.Contains(err.Error(), "another program listens on") {
+	if _, err := containerd.New(conf); err == nil || !strings.Contains(err.Error(), "another program is listening on") {
 		t.Errorf("error %v", err)
 	}
 	if _, err := os.Stat(conf.Socket); err != nil {

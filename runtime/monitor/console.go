@@ -45,7 +45,7 @@ func (s *ConsoleSocket) Receive() (*os.File, error) {
 	_ = conn.SetDeadline(deadline)
 	master, err := receiveFile(conn)
 	if master == nil {
-		return nil, errors.Join(errors.New("the runtime has sent no terminal"), err)
+		return nil, errors.Join(errors.New("the runtime sent no terminal"), err)
 	}
 	return master, nil
 }

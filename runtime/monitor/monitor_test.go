@@ -253,9 +253,9 @@ func TestSignals(t *testing.T) {
 func TestFailedStart(t *testing.T) {
 	for want, args := range map[string][]string{
 		"run the runtime: no such file or directory": {"/missing"},
-		"the runtime has exited with code 9":         {"/bin/sh", "-c", "exit 9"},
-		"the runtime has exited with code 0":         {"/bin/sh", "-c", "true without a PID file"},
-		"the runtime has exited with code 137":       {"/bin/sh", "-c", "read never"},
+		"the runtime exited with code 9":             {"/bin/sh", "-c", "exit 9"},
+		"the runtime exited with code 0":             {"/bin/sh", "-c", "true without a PID file"},
+		"the runtime exited with code 137":           {"/bin/sh", "-c", "read never"},
 	} {
 		f := start(t, args...)
 		if strings.HasSuffix(want, "137") {

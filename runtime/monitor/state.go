@@ -69,5 +69,5 @@ func (s state) failure() error {
 	if s.Code < 0 {
 		return fmt.Errorf("run the runtime: %w", syscall.Errno(-s.Code))
 	}
-	return fmt.Errorf("the runtime has exited with code %d", s.Code)
+	return fmt.Errorf("the runtime exited with code %d", s.Code)
 }

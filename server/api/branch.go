@@ -38,7 +38,7 @@ func (c *call) announceBranch() error {
 	switch superseded := c.s.superseded(); {
 	case superseded != nil && node:
 		h.Set(clusterinfo.SupersededByHeader, strings.Join(superseded.Servers, ","))
-		return apierrors.NewServiceUnavailable("this server takes no writes and serves no nodes: " + superseded.Cause())
+		return apierrors.NewServiceUnavailable("this server refuses writes and serves no nodes: " + superseded.Cause())
 	case superseded != nil:
 		h.Set(clusterinfo.SupersededHeader, superseded.Error())
 	case node:

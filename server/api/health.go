@@ -44,7 +44,7 @@ func (s *Server) checks(endpoint string) []Check {
 	}
 	if err := s.superseded(); err != nil && endpoint == "readyz" {
 		// Load balancers must use the other half. Anybody may read this, so it has no addresses.
-		checks = append(checks, Check{Name: "superseded", Run: func(context.Context) error { return errors.New("this server takes no writes") }})
+		checks = append(checks, Check{Name: "superseded", Run: func(context.Context) error { return errors.New("this server refuses writes") }})
 	}
 	if endpoint == "readyz" {
 		checks = append(checks, Check{Name: "shutdown", Run: func(context.Context) error {

@@ -108,7 +108,7 @@ type failure struct{ error }
 func start(up context.Context, c Component, stop context.CancelCauseFunc) (i *instance) {
 	failed := func(err error) bool {
 		if err != nil && up.Err() != nil {
-			slog.Debug("a component has failed while it stopped", "component", c.Name, "err", err)
+			slog.Debug("a component failed while stopping", "component", c.Name, "err", err)
 		} else if err != nil {
 			stop(&failure{err})
 		}

@@ -94,7 +94,7 @@ func (h *History) authorize(ctx context.Context, resource, namespace string) err
 			return nil
 		}
 	}
-	return apierrors.NewForbidden(what, "", errors.New("the history of their usage needs the permission to list them"))
+	return apierrors.NewForbidden(what, "", errors.New("their usage history requires permission to list them"))
 }
 
 func (h *History) collect(ctx context.Context, asks map[string][]string, latest bool) *Usage {

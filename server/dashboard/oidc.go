@@ -106,7 +106,7 @@ func redeem(ctx context.Context, p oidc.Provider, endpoint string, req oidcReque
 		return nil, err
 	}
 	if got.ID == "" {
-		return nil, apierrors.NewBadRequest("the issuer has refused: " + cmp.Or(got.Description, got.Error, "it sent no ID token"))
+		return nil, apierrors.NewBadRequest("the issuer refused: " + cmp.Or(got.Description, got.Error, "it sent no ID token"))
 	}
 	return &got, nil
 }

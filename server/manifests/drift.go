@@ -35,7 +35,7 @@ func (c *Cluster) addDrift(ctx context.Context, o *Overview, files fileset.Files
 			}
 			o.LeftBehind = append(o.LeftBehind, LeftObject{l.Object.String(), rec.file, l.Reason})
 			if l.Object.Group == rbacv1.GroupName && strings.HasSuffix(l.Object.Kind, "Binding") {
-				o.Problems = append(o.Problems, fileset.NewProblem(fmt.Sprintf("%s is in no manifest any more, but still grants its role", l.Object), l.Reason, "delete it with kubectl, or put it into a manifest again"))
+				o.Problems = append(o.Problems, fileset.NewProblem(fmt.Sprintf("%s is no longer in any manifest, but still grants its role", l.Object), l.Reason, "delete it with kubectl, or put it into a manifest again"))
 			}
 		}
 		f := files.Get(fileset.Manifests + rec.file)
@@ -69,7 +69,7 @@ func missingProblem(f *fileset.File, missing []identity) []fileset.Problem {
 	}
 	do := "create what is missing with `skiff manifest apply`, or take it out of the file"
 	if slices.ContainsFunc(missing, func(id identity) bool { return id.GroupKind == schema.GroupKind{Kind: "PersistentVolumeClaim"} }) {
-		do = "to get its claims back with their data, see `skiff volume list --deleted` and run `skiff volume undelete` first; then " + do
+		do = "to get its PVCs back with their data, see `skiff volume list --deleted` and run `skiff volume undelete` first; then " + do
 	}
 	return []fileset.Problem{{What: what, Do: do}}
 }

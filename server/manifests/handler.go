@@ -67,7 +67,7 @@ func (c *Cluster) serve(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		if unsynced != nil && !errors.Is(unsynced, fileset.ErrChanged) {
-			o.Problems = append(o.Problems, fileset.NewProblem("this server cannot store its manifests and chart archives", unsynced.Error(), "it tries again; see its log"))
+			o.Problems = append(o.Problems, fileset.NewProblem("this server cannot store its manifests and chart archives", unsynced.Error(), "it will retry; see its log"))
 		}
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(o) // the client has disconnected

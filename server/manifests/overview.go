@@ -137,7 +137,7 @@ func copyProblems(files fileset.Files, server, dataDir string, isLegacy func(str
 			names += fmt.Sprintf(" and %d more", len(missing)-3)
 		}
 		list = append(list, fileset.Problem{
-			What: fmt.Sprintf("the folder on %s that had %s is empty, missing or another one, so nothing was deleted", server, names),
+			What: fmt.Sprintf("the folder on %s that had %s is empty, missing or replaced, so nothing was deleted", server, names),
 			Do:   fmt.Sprintf("mount its disk, get the files back with `skiff manifest export --to %s`, or remove them from the cluster with `skiff manifest remove NAME`", dataDir),
 		})
 	}

@@ -203,7 +203,7 @@ func (p *syncState) excuseUnserved() {
 }
 
 func awaitsDefinitions(file string) problem {
-	return problem{file: file, text: "waits for custom resource definitions", transient: true, retry: true}
+	return problem{file: file, text: "is waiting for CustomResourceDefinitions", transient: true, retry: true}
 }
 
 // remove prunes an object. It reports whether the object can be removed from the record.

@@ -58,7 +58,7 @@ func (c startup) checkCluster(m datadir.Marker) error {
 	case authority == "":
 		return fmt.Errorf("data-dir: %s lacks the cluster's CAs and keys, which belong in %s: %s", c.DataDir, datadir.PKI(c.DataDir), repair)
 	case !pki.IsCluster(datadir.PKI(c.DataDir), m.Authority):
-		return fmt.Errorf("data-dir: %s belongs to another cluster than the rest of %s, restore the one with CA %s", datadir.PKI(c.DataDir), c.DataDir, m.Authority)
+		return fmt.Errorf("data-dir: %s belongs to a different cluster than the rest of %s, restore the one with CA %s", datadir.PKI(c.DataDir), c.DataDir, m.Authority)
 	}
 	if _, err := os.Stat(datadir.Store(c.DataDir)); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("data-dir: %s lacks the cluster's state, which belongs in %s: %s", c.DataDir, datadir.Store(c.DataDir), repair)
@@ -69,7 +69,7 @@ func (c startup) checkCluster(m datadir.Marker) error {
 // mark records in the data directory which node and cluster it belongs to.
 func (c startup) mark(dir *datadir.Dir, s *State) error {
 	if had := dir.Marker().Store; had != "" && had != s.Store.Cluster() {
-		return fmt.Errorf("data-dir: %s belongs to another cluster than the rest of %s: %s", datadir.Store(c.DataDir), c.DataDir, repair)
+		return fmt.Errorf("data-dir: %s belongs to a different cluster than the rest of %s: %s", datadir.Store(c.DataDir), c.DataDir, repair)
 	}
 	return dir.Update(func(m *datadir.Marker) {
 		m.Role = datadir.Server

@@ -24,7 +24,7 @@ func TestCheckCluster(t *testing.T) {
 		"other identities": {func(t *testing.T, dir string) {
 			remove(t, dir, "pki")
 			openPKI(t, dir)
-		}, "belongs to another cluster than the rest of"},
+		}, "belongs to a different cluster than the rest of"},
 		"damaged identities": {func(t *testing.T, dir string) {
 			if err := os.WriteFile(filepath.Join(dir, "pki", "server-ca.crt"), []byte("x"), 0o600); err != nil {
 				t.Fatal(err)

@@ -122,7 +122,7 @@ func (s *State) Healthy() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	if _, err := s.Store.Count(ctx, "namespaces/"); err != nil {
-		return fmt.Errorf("the store does not answer: %w", err)
+		return fmt.Errorf("the store is not responding: %w", err)
 	}
 	return nil
 }

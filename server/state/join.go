@@ -54,7 +54,7 @@ func (c startup) checkFounded(m datadir.Marker) error {
 	if c.JoinToken.Hash == "" || c.JoinToken.Hash == m.Authority || pki.IsCluster(datadir.PKI(c.DataDir), c.JoinToken.Hash) {
 		return nil
 	}
-	return fmt.Errorf("server: %s belongs to another cluster than the token: to move this box there with its volumes, run `%s --force`", c.DataDir, datadir.RejoinCommand(datadir.Server))
+	return fmt.Errorf("server: %s belongs to a different cluster than the token: to move this box there with its volumes, run `%s --force`", c.DataDir, datadir.RejoinCommand(datadir.Server))
 }
 
 // Rejoin joins the cluster of cfg.Server as the server cfg.NodeName, although the data directory has the

@@ -22,11 +22,11 @@ func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 		}
 		switch present := o.after[c.Spec.VolumeName]; {
 		case c.Spec.VolumeName == v.Name:
-			list = append(list, volumeapi.Problem{What: fmt.Sprintf("claim %s waits for its volume, which is %s", key, where), Do: "skiff volume undelete " + v.Name})
+			list = append(list, volumeapi.Problem{What: fmt.Sprintf("PVC %s is waiting for its volume, which is %s", key, where), Do: "skiff volume undelete " + v.Name})
 		case present != nil && !volumeapi.IsChosen(present):
 			list = append(list, volumeapi.Problem{
-				What: fmt.Sprintf("claim %s has a new volume, while node %s has an earlier one that is %s", key, v.Node, where),
-				Do: fmt.Sprintf("to get that one back: skiff volume undelete %s --replace; to go on without it: skiff kubectl annotate pv %s %s=true",
+				What: fmt.Sprintf("PVC %s has a new volume, while node %s has an earlier one that is %s", key, v.Node, where),
+				Do: fmt.Sprintf("to get that one back: skiff volume undelete %s --replace; to continue without it: skiff kubectl annotate pv %s %s=true",
 					key, present.Name, volumeapi.AnnotationChosen),
 			})
 		default:
@@ -42,8 +42,8 @@ func (o objects) unfinished(volumes []Volume) (list []volumeapi.Problem) {
 	for _, v := range volumes {
 		if v.Chosen && v.State == State(corev1.VolumeAvailable) && o.claims[v.ClaimKey()] == nil {
 			list = append(list, volumeapi.Problem{
-				What: fmt.Sprintf("the undelete of volume %s is not finished: whoever creates claim %s gets its data", v.Name, v.ClaimKey()),
-				Do:   "run `skiff volume undelete " + v.Name + "` again, with --as for another claim",
+				What: fmt.Sprintf("the undelete of volume %s is not finished: whoever creates PVC %s gets its data", v.Name, v.ClaimKey()),
+				Do:   "run `skiff volume undelete " + v.Name + "` again, with --as for another PVC",
 			})
 		}
 	}
@@ -82,8 +82,8 @@ func stranded(v Volume, answers []answer) []volumeapi.Problem {
 	for _, a := range answers {
 		if slices.ContainsFunc(a.Volumes, func(s volumeapi.Volume) bool { return s.Name == v.Name && s.Deleted.IsZero() }) {
 			return []volumeapi.Problem{{
-				What: fmt.Sprintf("claim %s needs node %s, which has left the cluster, but node %s has its directory", v.ClaimKey(), v.Node, a.node.Name),
-				Do:   fmt.Sprintf("delete the claim and PersistentVolume %[1]s, which leaves that directory alone, and run: skiff volume undelete %[1]s", v.Name),
+				What: fmt.Sprintf("PVC %s needs node %s, which has left the cluster, but node %s has its directory", v.ClaimKey(), v.Node, a.node.Name),
+				Do:   fmt.Sprintf("delete the PVC and PersistentVolume %[1]s, which leaves that directory alone, and run: skiff volume undelete %[1]s", v.Name),
 			}}
 		}
 	}
@@ -99,7 +99,7 @@ func (r *Report) unmatched() (list []volumeapi.Problem) {
 			orphans = append(orphans, v)
 		case Missing:
 			list = append(list, volumeapi.Problem{
-				What: fmt.Sprintf("node %s does not find the data of claim %s, which was created in %s", v.Node, v.ClaimKey(), v.Path),
+				What: fmt.Sprintf("node %s cannot find the data of PVC %s, which was created in %s", v.Node, v.ClaimKey(), v.Path),
 				Do:   "mount its disk, add its parent directory to the node's volume-dir, or move it into one; if you have moved the data directory, keep the old one until then",
 			})
 		}
@@ -107,7 +107,7 @@ func (r *Report) unmatched() (list []volumeapi.Problem) {
 	if len(orphans) == 0 {
 		return list
 	}
-	what := fmt.Sprintf("node %s has data of claim %s that the cluster does not know", orphans[0].Node, oneLine(orphans[0].ClaimKey()))
+	what := fmt.Sprintf("node %s has data of PVC %s that is unknown to the cluster", orphans[0].Node, oneLine(orphans[0].ClaimKey()))
 	if len(orphans) > 1 {
 		what += fmt.Sprintf(", and %d more volumes are orphaned", len(orphans)-1)
 	}

@@ -132,7 +132,7 @@ func (s *Server) askNodes(ctx context.Context) ([]answer, error) {
 		a := &answers[i]
 		a.node = &nodes.Items[i]
 		if c := nodeutil.ReadyCondition(a.node); c == nil || c.Status == corev1.ConditionUnknown {
-			a.err = errors.New("it does not report")
+			a.err = errors.New("it has stopped reporting")
 			continue
 		}
 		group.Go(func() error {

@@ -41,12 +41,12 @@ func (s *Server) undelete(ctx context.Context, v *found, o Order) (any, error) {
 	case v.isBoundTo(existing) && existing.DeletionTimestamp == nil:
 		return Outcome{}, nil
 	case v.isBoundTo(existing):
-		return nil, refuse("claim %s still has the volume, and is deleted when its pods have ended; undelete it after that", to)
+		return nil, refuse("PVC %s still has the volume, and is deleted when its pods have ended; undelete it after that", to)
 	case existing.Spec.VolumeName == v.Name && existing.DeletionTimestamp == nil: // it only waits for the binder
 	case !o.Replace && existing.Spec.VolumeName == "" && v.object != nil && v.claimKey() == to.String() && !v.isReleased():
-		return Outcome{fmt.Sprintf("claim %s, which the application has created, to be bound", to)}, nil
+		return Outcome{fmt.Sprintf("PVC %s, which the application created, to be bound", to)}, nil
 	case !o.Replace:
-		return nil, refuse("claim %s exists, so nothing was changed: add --as %s-old to get the volume under another name, or --replace to move that claim's present volume to the trash and restart its pods", to, to)
+		return nil, refuse("PVC %s exists, so nothing was changed: add --as %s-old to get the volume under another name, or --replace to move that PVC's current volume to the trash and restart its pods", to, to)
 	default:
 		if err := s.checkReplaceable(ctx, existing); err != nil {
 			return nil, err
@@ -68,9 +68,9 @@ func (s *Server) give(ctx context.Context, v *found, to types.NamespacedName, ex
 	replaces := existing != nil && (existing.Spec.VolumeName != v.Name || existing.DeletionTimestamp != nil)
 	if existing == nil || replaces {
 		if err := s.tryCreate(ctx, claim, existing); exceedsQuota(err) && v.isReserved() { // the quota still counts the claim that was replaced
-			return Outcome{fmt.Sprintf("the ResourceQuota of namespace %s to have room for the claim", to.Namespace)}, nil
+			return Outcome{fmt.Sprintf("the ResourceQuota of namespace %s to have room for the PVC", to.Namespace)}, nil
 		} else if err != nil {
-			return Outcome{}, refuse("claim %s would be refused, so nothing was changed: %s", to, oneLine(err.Error()))
+			return Outcome{}, refuse("PVC %s would be refused, so nothing was changed: %s", to, oneLine(err.Error()))
 		}
 	}
 	if _, err := s.Nodes.Undelete(ctx, v.node.Name, v.Path); err != nil {
@@ -80,12 +80,12 @@ func (s *Server) give(ctx context.Context, v *found, to types.NamespacedName, ex
 		return Outcome{}, fmt.Errorf("create PersistentVolume %s: %w", v.Name, err)
 	}
 	if replaces {
-		return Outcome{fmt.Sprintf("the present claim %s and its pods to end", to)}, ignoreRace(s.remove(ctx, existing))
+		return Outcome{fmt.Sprintf("the current PVC %s and its pods to be deleted", to)}, ignoreRace(s.remove(ctx, existing))
 	}
 	if existing == nil {
 		_, err = s.Client.CoreV1().PersistentVolumeClaims(to.Namespace).Create(ctx, claim, metav1.CreateOptions{})
 	}
-	return Outcome{fmt.Sprintf("claim %s to be bound", to)}, ignoreRace(err)
+	return Outcome{fmt.Sprintf("PVC %s to be bound", to)}, ignoreRace(err)
 }
 
 // tryCreate returns the error that creating a claim would, once the one that it replaces, if any, is gone.
@@ -116,7 +116,7 @@ func ignoreRace(err error) error {
 func parseClaim(key string) (types.NamespacedName, error) {
 	namespace, name, _ := strings.Cut(key, "/")
 	if len(validation.IsDNS1123Label(namespace)) > 0 || len(validation.IsDNS1123Subdomain(name)) > 0 {
-		return types.NamespacedName{}, apierrors.NewBadRequest(fmt.Sprintf("%q is not the name of a claim, expected NAMESPACE/NAME", key))
+		return types.NamespacedName{}, apierrors.NewBadRequest(fmt.Sprintf("%q is not the name of a PVC, expected NAMESPACE/NAME", key))
 	}
 	return types.NamespacedName{Namespace: namespace, Name: name}, nil
 }
@@ -139,11 +139,11 @@ func (v *found) checkFree(to types.NamespacedName) (waiting string, err error) {
 	switch pv := v.object; {
 	case pv == nil:
 	case !volumeapi.IsLocal(pv) || volumeapi.HostnameOf(pv) != volumeapi.Hostname(v.node):
-		return "", refuse("the PersistentVolume %s is not that of the directory on node %s; nothing was changed", v.Name, v.node.Name)
+		return "", refuse("the PersistentVolume %s does not belong to the directory on node %s; nothing was changed", v.Name, v.node.Name)
 	case volumeapi.IsReclaimed(pv):
-		return "the deletion of PersistentVolume " + v.Name + " to end", nil
+		return "the deletion of PersistentVolume " + v.Name + " to finish", nil
 	case v.isTaken() && v.claimKey() != to.String():
-		return "", refuse("volume %s is not deleted: claim %s has it", v.Name, v.claimKey())
+		return "", refuse("volume %s is not deleted: PVC %s has it", v.Name, v.claimKey())
 	}
 	return "", nil
 }
@@ -175,7 +175,7 @@ func (s *Server) checkReplaceable(ctx context.Context, claim *corev1.PersistentV
 	if trashed, err := s.goesToTrash(ctx, pv); err != nil || trashed && !volumeapi.IsEphemeral(claim) {
 		return err
 	}
-	return refuse("the present volume of claim %s/%s would be erased for good, so nothing was changed: use --as, or set the reclaim policy of PersistentVolume %s to Retain", claim.Namespace, claim.Name, pv.Name)
+	return refuse("the current volume of PVC %s/%s would be erased for good, so nothing was changed: use --as, or set the reclaim policy of PersistentVolume %s to Retain", claim.Namespace, claim.Name, pv.Name)
 }
 
 // goesToTrash reports whether a volume can be undeleted after it has been reclaimed.
@@ -199,7 +199,7 @@ func (s *Server) ensureNamespace(ctx context.Context, name string) (waiting stri
 		return "", ignoreRace(err)
 	}
 	if err == nil && ns.DeletionTimestamp != nil {
-		waiting = "the deletion of namespace " + name + " to end"
+		waiting = "the deletion of namespace " + name + " to finish"
 	}
 	return waiting, err
 }

@@ -124,7 +124,7 @@ func (s *Server) checkUnused(ctx context.Context, v *found) error {
 
 func (s *Server) delete(ctx context.Context, v *found, _ Order) (any, error) {
 	if v.object != nil {
-		return nil, refuse("volume %s is not orphaned: delete its claim instead or, if it has none, its PersistentVolume first", v.Name)
+		return nil, refuse("volume %s is not orphaned: delete its PVC instead or, if it has none, its PersistentVolume first", v.Name)
 	}
 	return nil, s.Nodes.Delete(ctx, v.node.Name, volumeapi.Deletion{Target: volumeapi.Target{Path: v.Path}})
 }

@@ -169,10 +169,10 @@ func TestRefusals(t *testing.T) {
 		"delete a bound volume":     {order: "delete", stored: live, objects: []runtime.Object{bound}, want: "not orphaned"},
 		"delete a reused directory": {order: "delete", stored: live, objects: []runtime.Object{byHand}, want: "by-hand uses the directory"},
 		"take a reused directory":   {order: "undelete", stored: live, objects: []runtime.Object{byHand}, want: "by-hand uses the directory"},
-		"take a bound volume":       {order: "undelete", more: `,"as":"thief/data"`, stored: live, objects: []runtime.Object{bound}, want: "claim shop/data has it"},
-		"volume of another node":    {order: "undelete", stored: live, objects: []runtime.Object{newVolume("pv", other, corev1.VolumeAvailable)}, want: "is not that of the directory"},
+		"take a bound volume":       {order: "undelete", more: `,"as":"thief/data"`, stored: live, objects: []runtime.Object{bound}, want: "PVC shop/data has it"},
+		"volume of another node":    {order: "undelete", stored: live, objects: []runtime.Object{newVolume("pv", other, corev1.VolumeAvailable)}, want: "does not belong to the directory"},
 		"invalid claim":             {order: "undelete", more: `,"as":"data"`, stored: trashed, want: "expected NAMESPACE/NAME"},
-		"existing claim":            {order: "undelete", stored: trashed, objects: []runtime.Object{claim("data", "")}, want: "claim shop/data exists"},
+		"existing claim":            {order: "undelete", stored: trashed, objects: []runtime.Object{claim("data", "")}, want: "PVC shop/data exists"},
 		"replace a CSI volume":      {order: "undelete", more: `,"replace":true`, stored: trashed, objects: []runtime.Object{claim("data", "new"), ofCSI}, want: "erased for good"},
 		"replace where no trash is": {order: "undelete", more: `,"replace":true`, stored: live, noTrash: true, objects: []runtime.Object{claim("data", "new"), newVolume("new", box, corev1.VolumeBound)}, want: "erased for good"},
 	} {

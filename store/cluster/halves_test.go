@@ -334,7 +334,7 @@ func TestSupersededLeader(t *testing.T) {
 			c.t.Error("it can remove the server that has superseded it")
 		}
 		list := c.open["p"].Servers(c.t.Context())
-		if list[0].Leader || !strings.Contains(list[0].Superseded, "takes no writes") || !list[2].Foreign {
+		if list[0].Leader || !strings.Contains(list[0].Superseded, "refuses writes") || !list[2].Foreign {
 			c.t.Errorf("its servers: %+v", list)
 		}
 	})

@@ -91,7 +91,7 @@ func (s *Store) setSuperseded(now *store.SupersededError) {
 	case now != nil && (was == nil || was.By != now.By):
 		s.log.Error(now.Error())
 	case now == nil && was != nil:
-		s.log.Warn("this server takes writes again, because the other half of the cluster has given way")
+		s.log.Warn("this server accepts writes again, because the other half of the cluster has given way")
 	}
 }
 

@@ -227,7 +227,7 @@ func (s *Store) placeRestored() {
 		}
 		if l.Own.Disowned {
 			l.Own.Generation = -1 // below a running cluster that is disowned itself
-			s.log.Warn("the cluster that the backup was made of still runs on other boxes, and keeps precedence over this copy")
+			s.log.Warn("the cluster that the backup was taken from is still running on other boxes, and takes precedence over this copy")
 		}
 		for _, in := range met {
 			l.learn(in)

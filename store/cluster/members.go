@@ -335,7 +335,7 @@ func (s *Store) checkRemoval(id raft.ServerID) error {
 		return fmt.Errorf("without server %s, no server would vote: wait until another one has caught up", id)
 	}
 	if answering <= left/2 {
-		return rpc.Refusedf("without server %s, only %d of %d voters would answer, which is not a majority: start %s first, or remove it if it is lost for good", id, answering, left, strings.Join(silent, " or "))
+		return rpc.Refusedf("without server %s, only %d of %d voters would be reachable, which is not a quorum: start %s first, or remove it if it is lost for good", id, answering, left, strings.Join(silent, " or "))
 	}
 	return nil
 }

@@ -144,7 +144,7 @@ func TestRemoveRefused(t *testing.T) {
 		c := newServers(t, "a", "b", "c")
 		c.stop("c")
 		err := c.open["a"].Remove(t.Context(), "b")
-		if want := "without server b, only 1 of 2 voters would answer, which is not a majority"; err == nil || !strings.Contains(err.Error(), want) {
+		if want := "without server b, only 1 of 2 voters would be reachable, which is not a quorum"; err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 		if err := c.open["b"].Remove(t.Context(), "c"); err != nil {

@@ -176,7 +176,7 @@ func (v *survey) checkLost() error {
 		}
 	}
 	if there > voters/2 && voters > 1 {
-		return fmt.Errorf("%d of %d servers answer, which is a majority: the cluster is not lost, start this server normally", there, voters)
+		return fmt.Errorf("%d of %d servers are reachable, which is a quorum: the cluster is not lost, start this server normally", there, voters)
 	}
 	return nil
 }

@@ -66,10 +66,10 @@ func (s *Store) replenish(entry int) error {
 	}
 	switch {
 	case err == nil:
-		s.log.Info("the store's disk works again")
+		s.log.Info("the store's disk is working again")
 		chans.Notify(s.snapshotTrigger.signal) // earlier versions cannot read a snapshot in a file that was reused
 	case prealloc.IsFull(err):
-		s.log.Error("the store's disk is full: objects can be changed and deleted, but only few can be added", "err", err)
+		s.log.Error("the store's disk is full: objects can be changed and deleted, but only a few can be added", "err", err)
 	default:
 		s.log.Error("the store refuses writes", "err", err)
 	}

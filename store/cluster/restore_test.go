@@ -119,7 +119,7 @@ func TestRecover(t *testing.T) {
 		}
 		c.stop("a")
 		time.Sleep(time.Minute) // b follows nobody now
-		if _, err := recover(); err == nil || !strings.Contains(err.Error(), "2 of 3 servers answer, which is a majority") {
+		if _, err := recover(); err == nil || !strings.Contains(err.Error(), "2 of 3 servers are reachable, which is a quorum") {
 			t.Errorf("while one of the others is there: %v", err)
 		}
 		c.stop("b")

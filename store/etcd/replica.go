@@ -209,7 +209,7 @@ func (s *Store) checkHead(h head) error {
 	case h.Cluster != s.id.Cluster && s.id.Founding:
 		return fmt.Errorf("this etcd already has a cluster: join it with --server and --token (`skiff rejoin server` if this box has been in a cluster), or choose an etcd without keys below %s", s.keys)
 	case h.Cluster != s.id.Cluster:
-		return errors.New("this etcd has another cluster than the one that this server belongs to: check the endpoints, or join that cluster with `skiff rejoin server`")
+		return errors.New("this etcd has a different cluster than the one that this server belongs to: check the endpoints, or join that cluster with `skiff rejoin server`")
 	case h.Format > format:
 		return fmt.Errorf("the data has format %d, this skiff supports up to %d: use the newer version that wrote it", h.Format, format)
 	}

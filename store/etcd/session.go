@@ -88,7 +88,7 @@ func (s *Store) renew(ctx context.Context) error {
 	case current:
 		return nil
 	case replaced:
-		return errors.New("another server runs with the name of this one")
+		return errors.New("another server is running with this server's name")
 	}
 	return s.announce(ctx)
 }

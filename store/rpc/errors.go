@@ -19,7 +19,7 @@ const (
 )
 
 // ErrNotLeader means that the other server does not lead. It has not processed the request.
-var ErrNotLeader = errors.New("this server does not lead")
+var ErrNotLeader = errors.New("this server is not the leader")
 
 // ErrClusterMismatch means that the other server belongs to another cluster. It has not processed
 // the request.

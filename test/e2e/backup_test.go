@@ -68,7 +68,7 @@ func TestBackup(t *testing.T) {
 		t.Errorf("a watch from a revision after the backup: %q%q", r.Stdout, r.Stderr)
 	}
 	first.Kubectl("wait", "--for=condition=Ready", "node/two", "node/box", "--timeout=60s")
-	eventually(t, "the remaining node follows the restored cluster", func() error { return logged(two, "the API server answers again") })
+	eventually(t, "the remaining node follows the restored cluster", func() error { return logged(two, "the API server is reachable again") })
 	if out := first.Skiff("backup", "list"); strings.Count(out, "\n") != 1 {
 		t.Errorf("a new server lists backups: %s", out)
 	}

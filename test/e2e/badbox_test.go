@@ -144,7 +144,7 @@ func (b *badBox) otherToken(t *testing.T) {
 	token := strings.Split(b.node.Token(), ".")
 	token[1] = strings.Repeat("0", len(token[1]))
 	refused(t, b.two.Run("skiff", "agent", "--server", b.node.URL(), "--token", strings.Join(token, ".")), 1,
-		`^skiff: token: it is for another cluster than the one that this box has joined \(.*\): to move this box there with its volumes, run .skiff rejoin agent --force. with the same --server and --token$`)
+		`^skiff: token: it is for a different cluster than the one this box joined \(.*\): to move this box there with its volumes, run .skiff rejoin agent --force. with the same --server and --token$`)
 	b.untouched(t)
 	b.startAgent(t)
 }

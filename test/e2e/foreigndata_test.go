@@ -38,11 +38,11 @@ func TestForeignData(t *testing.T) {
 		message string
 	}{
 		"the state of another cluster": {
-			swapped("store/state"), nil, `belongs? to (another cluster|cluster \w+)`},
+			swapped("store/state"), nil, `belongs? to ((another|a different) cluster|cluster \w+)`},
 		"the store of another cluster": {
-			swapped("store"), nil, `data-dir: .*/store belongs to another cluster than the rest`},
+			swapped("store"), nil, `data-dir: .*/store belongs to a different cluster than the rest`},
 		"the identities of another cluster": {
-			swapped("pki"), nil, `data-dir: .*/pki belongs to another cluster than the rest`},
+			swapped("pki"), nil, `data-dir: .*/pki belongs to a different cluster than the rest`},
 		"another node's name": {
 			nil, []string{"--node-name", "three"}, `node-name: .* belongs to node "one", start it with --node-name one`},
 		"another range of services": {

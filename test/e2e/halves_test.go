@@ -17,7 +17,7 @@ func awaitSuperseded(t *testing.T, h, by *host.Host) (half string) {
 	t.Helper()
 	rejoin := "`skiff rejoin server --server " + by.URL() + " --token TOKEN`"
 	says := func(text string) bool {
-		return strings.Contains(text, "this server takes no writes") && strings.Contains(text, rejoin)
+		return strings.Contains(text, "this server refuses writes") && strings.Contains(text, rejoin)
 	}
 	eventually(t, h.NodeName+" refuses writes", func() error {
 		if r := h.Run("kubectl", "create", "configmap", "refused"); r.Code == 0 || !says(r.Stderr) {

@@ -118,7 +118,7 @@ func TestInstallUpgrade(t *testing.T) {
 
 	files := b.Files()
 	r := b.Run(b.downloaded, "install", "--node-name", "another")
-	if r.Code != 1 || !regexp.MustCompile(`^skiff: install: skiff server does not start: .*another`).MatchString(r.Stderr) || strings.Count(r.Stderr, "\n") != 1 {
+	if r.Code != 1 || !regexp.MustCompile(`^skiff: install: skiff server failed to start: .*another`).MatchString(r.Stderr) || strings.Count(r.Stderr, "\n") != 1 {
 		t.Errorf("an upgrade that fails: exit code %d\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	for _, path := range []string{"/usr/local/bin/", "/etc/"} {

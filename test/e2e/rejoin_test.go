@@ -91,7 +91,7 @@ func TestChangeRole(t *testing.T) {
 	}
 
 	refuse(two, "the token is for agents", "server", "--server", one.URL(), "--token", one.Token())
-	refuse(two, "does not answer", "server", "--server", "https://"+one.Addr.String()+":1", "--token", one.Token())
+	refuse(two, "is not responding", "server", "--server", "https://"+one.Addr.String()+":1", "--token", one.Token())
 	refuse(one, "last server", joinAs("agent", one)...)
 	refuse(one, "one itself", joinAs("server", one)...)
 	asNode := []string{"--kubeconfig", "/dev/null", "--server", one.URL(), "--insecure-skip-tls-verify", "--client-key", filepath.Join(two.DataDir, "agent/node.key"), "--client-certificate", filepath.Join(two.DataDir, "agent/client.crt")}
@@ -106,7 +106,7 @@ func TestChangeRole(t *testing.T) {
 	undisturbed("on a promoted agent", one)
 
 	refuse(two, "rejects the token", "agent", "--server", one.URL(), "--token", revokedToken(t, one))
-	refuse(two, "not a majority", joinAs("server", one)...)
+	refuse(two, "not a quorum", joinAs("server", one)...)
 	awaitVotes(t, one, 2)
 
 	// The founder has never had a node's key.
@@ -344,7 +344,7 @@ func TestOnlyServerLost(t *testing.T) {
 	other := host.New(t, host.Config{Network: lan, NodeName: "other"})
 	other.Start()
 	args := joinAs("agent", other)
-	refused(t, two.Run("skiff", append([]string{"rejoin"}, args...)...), 1, `^skiff: rejoin: the token is for another cluster .*add --force; nothing on this box was changed$`)
+	refused(t, two.Run("skiff", append([]string{"rejoin"}, args...)...), 1, `^skiff: rejoin: the token is for a different cluster .*add --force; nothing on this box was changed$`)
 	rejoinRunning(t, two, append(args, "--force"))
 	two.ResumeAgent()
 	eventually(t, "the new cluster lists the volume", func() error {

@@ -71,7 +71,7 @@ func TestUninstallServer(t *testing.T) {
 	refused(t, two.Run("skiff", "uninstall", "--yes"), 1,
 		`^skiff: uninstall: this server cannot leave its cluster: no answer from one \(.*:6443\): .*connection refused; nothing was removed; start another server first or, if all others are lost for good, run .skiff uninstall --force., which removes the cluster$`)
 	two.Kubectl("get", "nodes")
-	if out := two.Skiff("uninstall", "--yes", "--force"); !strings.Contains(out, "(a server that could not leave its cluster)") || !strings.Contains(out, "they still count this one: run there `skiff node remove two`") {
+	if out := two.Skiff("uninstall", "--yes", "--force"); !strings.Contains(out, "(a server that could not leave its cluster)") || !strings.Contains(out, "they still count this one: run `skiff node remove two` on one of them") {
 		t.Errorf("output of uninstall --force: %q", out)
 	}
 	if err := two.Wait(); err != nil {
@@ -149,7 +149,7 @@ func TestLeaveRoles(t *testing.T) {
 		t.Errorf("the stopped server: %v", err)
 	}
 	one.Kubectl("create", "configmap", "x")
-	if out := one.Skiff("uninstall", "--yes"); !strings.Contains(out, "(a server, with its cluster)") || !strings.Contains(out, "the witness small has no cluster any more; run there: skiff uninstall --force") {
+	if out := one.Skiff("uninstall", "--yes"); !strings.Contains(out, "(a server, with its cluster)") || !strings.Contains(out, "the witness small no longer has a cluster; on that box, run: skiff uninstall --force") {
 		t.Errorf("output of the last server's uninstall: %q", out)
 	}
 	if err := one.Wait(); err != nil {

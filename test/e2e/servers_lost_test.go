@@ -78,7 +78,7 @@ func TestRecover(t *testing.T) {
 
 	// The old data of the others would form a separate cluster.
 	two.Launch()
-	eventually(t, "a server that was left behind says so", func() error { return logged(two, "this server takes no writes") })
+	eventually(t, "a server that was left behind says so", func() error { return logged(two, "this server refuses writes") })
 	two.Kill()
 	three.Kubectl("delete", "node", "one", "two") // otherwise their names are in use until they count as lost
 	for _, h := range []*host.Host{one, two} {

@@ -43,7 +43,7 @@ func TestStatus(t *testing.T) {
 	h.Stop()
 	shows(t, h, status.ExitDown, "not running", "it was stopped")
 	refuses(t, h, "the server on this box is not running: it was stopped")
-	shows(t, two, status.ExitProblems, "ready for", "no server answers")
+	shows(t, two, status.ExitProblems, "ready for", "no server is responding")
 }
 
 // shows checks the exit code and the text of `skiff status`.

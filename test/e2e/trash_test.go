@@ -135,14 +135,14 @@ func TestTrash(t *testing.T) {
 			old := k.awaitVolumes("Deleted", "--deleted", "-n", ns)[0]
 			k.apply(diaryApp(ns, "local"))
 			k.awaitDiary(ns, 1)
-			k.says("claim "+ns+"/data has a new volume", "status", "-o", "json")
+			k.says("PVC "+ns+"/data has a new volume", "status", "-o", "json")
 			k.refuses("did you mean "+ns+"/data?", "volume", "undelete", "data")
-			k.refuses("claim "+ns+"/data exists, so nothing was changed", "volume", "undelete", ns+"/data")
+			k.refuses("PVC "+ns+"/data exists, so nothing was changed", "volume", "undelete", ns+"/data")
 			k.Skiff("volume", "undelete", ns+"/data", "--replace")
 			k.awaitDiary(ns, 2)
 			replaced := k.awaitVolumes("Deleted", "--deleted", "-n", ns)[0]
 			k.refuses("run the command with "+replaced.Name, "volume", "undelete", ns+"/data", "--replace")
-			if r := k.Run("skiff", "status", "-o", "json"); strings.Contains(r.Stdout, "claim "+ns+"/data") {
+			if r := k.Run("skiff", "status", "-o", "json"); strings.Contains(r.Stdout, "PVC "+ns+"/data") {
 				k.t.Errorf("status after the undelete: %s", r.Stdout)
 			}
 			k.Skiff("volume", "undelete", replaced.Name, "--as", ns+"/other")
@@ -169,7 +169,7 @@ func TestTrash(t *testing.T) {
 		"terminating": func(k keeper, ns string) {
 			name := k.awaitVolumes("Bound", "-n", ns)[0].Name
 			k.Kubectl("-n", ns, "delete", "pvc/data", "--wait=false")
-			k.says("claim "+ns+"/data has been deleted", "status", "-o", "json")
+			k.says("PVC "+ns+"/data has been deleted", "status", "-o", "json")
 			k.says("skiff volume undelete "+name, "status", "-o", "json")
 			k.Kubectl("patch", "pv", name, "-p", `{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}`)
 			k.Kubectl("-n", ns, "delete", "pod", "--all")
@@ -184,7 +184,7 @@ func TestTrash(t *testing.T) {
 			k.Kubectl("patch", "pv", live.Name, "-p", `{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}`)
 			k.Kubectl("delete", "namespace/"+ns, "pv/"+live.Name)
 			k.awaitVolumes("Orphaned", "-n", ns)
-			k.says("has data of claim "+ns+"/data", "status", "-o", "json")
+			k.says("has data of PVC "+ns+"/data", "status", "-o", "json")
 			k.Skiff("volume", "delete", live.Name)
 			trashed := k.awaitVolumes("Deleted", "--deleted", "-n", ns)[0]
 			k.refuses("pass --yes", "volume", "purge", "--all", "-n", ns)

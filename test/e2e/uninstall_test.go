@@ -133,7 +133,7 @@ func TestUninstallAgent(t *testing.T) {
 	// Without a server, the node stays, and its name is taken.
 	two.StartAgent(server)
 	server.Stop()
-	if out := two.Skiff("uninstall", "--yes"); !strings.Contains(out, "the cluster may still have the node (no server answers: ") || !strings.Contains(out, "skiff kubectl delete node two") {
+	if out := two.Skiff("uninstall", "--yes"); !strings.Contains(out, "the cluster may still have the node (no server is responding: ") || !strings.Contains(out, "skiff kubectl delete node two") {
 		t.Errorf("output of uninstall without a server: %q", out)
 	}
 	if err := two.Wait(); err != nil {

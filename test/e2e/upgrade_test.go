@@ -169,7 +169,7 @@ func TestUpgradeReturns(t *testing.T) {
 	})
 	write(t, h.ConfigFile, string(config))
 	fails("does not run on this box", b.archive(6, gzip.BestSpeed, []byte("#!/bin/sh\nexit 1")))
-	fails("has ended before it was Ready: exit status 2", b.script(6, "exit 2"))
+	fails("exited before it was Ready: exit status 2", b.script(6, "exit 2"))
 	fails("did not become Ready within", "--timeout", "1s", b.script(6, "exec sleep 1000"))
 
 	// This build hangs until the power is cut, and crashes after that.

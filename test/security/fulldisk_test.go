@@ -103,7 +103,7 @@ func TestVolumeFillsDisk(t *testing.T) {
 	s.claim("mallory")
 	s.during("the pod is stopped", func(t *testing.T) {
 		s.runScript("mallory", "hog", asRestricted, "while true; do dd if=/dev/zero bs=64k >> /data/zeros 2>/dev/null; sleep 0.1; done")
-		s.awaitEviction(t, "ephemeral-storage. The volume of claim data takes")
+		s.awaitEviction(t, "ephemeral-storage. The volume of PVC data uses")
 		s.awaitOutput(t, "mallory/data exceeded its size", "skiff", "status")
 	})
 	s.during("objects use up the reserve", func(t *testing.T) {
@@ -145,9 +145,9 @@ func TestVolumeFillsDisk(t *testing.T) {
 // TestPodsFillDisk fills the disk in other ways, as root.
 func TestPodsFillDisk(t *testing.T) {
 	t.Parallel()
-	const inVolume = "ephemeral-storage. The volume of claim data takes"
+	const inVolume = "ephemeral-storage. The volume of PVC data uses"
 	for _, c := range []struct{ name, script, message string }{
-		{"empty files", "cd /data; seq 100000 | xargs touch 2>/dev/null", "inodes. The volume of claim data has"},
+		{"empty files", "cd /data; seq 100000 | xargs touch 2>/dev/null", "inodes. The volume of PVC data has"},
 		{"a deleted file", "exec 3>/data/file; rm /data/file; dd if=/dev/zero bs=1M >&3", inVolume},
 		{"fallocate in the writable layer", "i=0; while fallocate -l 4M /tmp/$i; do i=$((i+1)); done", "ephemeral-storage. Threshold"},
 		{"the image's VOLUME", "dd if=/dev/zero of=/var/file bs=1M", "ephemeral-storage. Threshold"},
@@ -180,7 +180,7 @@ func (s *small) wantReplacementHeld(t *testing.T) {
 	}
 	s.Kubectl("wait", "--for=condition=DiskPressure=false", "node/box", "--timeout=60s")
 	s.runScript("mallory", "replacement", asRoot, "true")
-	s.awaitOutput(t, "increase the claim, or delete it", "kubectl", "-n", "mallory", "events", "--for", "pod/replacement")
+	s.awaitOutput(t, "expand the PVC, or delete it", "kubectl", "-n", "mallory", "events", "--for", "pod/replacement")
 	s.Kubectl("-n", "mallory", "patch", "pvc", "data", "-p", `{"spec":{"resources":{"requests":{"storage":"10Mi"}}}}`)
 	s.Kubectl("-n", "mallory", "wait", "--for=condition=Ready", "pod/replacement", "--timeout=120s")
 }

@@ -62,14 +62,14 @@ func TestStolenServer(t *testing.T) {
 		}
 		return nil
 	})
-	for flags, why := range map[string]string{"": "server stolen does not answer", "--remove stoeln": "stoeln is not a server"} {
+	for flags, why := range map[string]string{"": "server stolen is not responding", "--remove stoeln": "stoeln is not a server"} {
 		if r := one.Run("skiff", strings.Fields("certificate replace-all "+flags)...); r.Code != 1 || !strings.Contains(r.Stderr, why) {
 			t.Fatalf("replace-all %s: exit code %d\n%s%s", flags, r.Code, r.Stdout, r.Stderr)
 		}
 	}
 
 	said := m.during(func() string { return one.Skiff("certificate", "replace-all", "--remove", "stolen") })
-	if !regexp.MustCompile(`These nodes have not answered: away\b`).MatchString(said) {
+	if !regexp.MustCompile(`These nodes did not respond: away\b`).MatchString(said) {
 		t.Errorf("the node that is off is not named:\n%s", said)
 	}
 	m.isLockedOut(one, said)

@@ -106,7 +106,7 @@ func (m *Manager) allocate(ctx context.Context, r request) error {
 		return err
 	}
 	if err := m.save(); err != nil {
-		m.cfg.Log.Warn("cannot record a container's devices, it may get others after a restart", "pod", r.pod.Namespace+"/"+r.pod.Name, "err", err)
+		m.cfg.Log.Warn("cannot record a container's devices, it may get different ones after a restart", "pod", r.pod.Namespace+"/"+r.pod.Name, "err", err)
 	}
 	return nil
 }

@@ -118,7 +118,7 @@ func New(cfg Config) *Manager {
 		warnings: rate.Sometimes{First: 10, Interval: time.Minute}, registrations: rate.NewLimiter(rate.Every(updateInterval), maxRegistrations),
 	}
 	if err := m.load(); err != nil {
-		cfg.Log.Warn("cannot read which devices containers have, they get others when they restart", "err", err)
+		cfg.Log.Warn("cannot read which devices containers have, they will get different ones when they restart", "err", err)
 	}
 	return m
 }
@@ -160,7 +160,7 @@ func (m *Manager) spawn(fn func(context.Context)) error {
 func (m *Manager) warn(resource, text string) {
 	m.warnings.Do(func() {
 		message := "Device plugin for " + resource + ": " + text
-		m.cfg.Log.Warn("device plugin does not work", "resource", resource, "err", text)
+		m.cfg.Log.Warn("device plugin is not working", "resource", resource, "err", text)
 		m.cfg.Warn(message)
 	})
 }

@@ -448,7 +448,7 @@ func TestManyRegistrations(t *testing.T) {
 	n.startPlugin(stick, "p.sock", &fakePlugin{}, "a")
 	n.registrations.SetBurst(0)
 	err := n.register(&pluginapi.RegisterRequest{Version: "v1beta1", Endpoint: "p.sock", ResourceName: stick})
-	if err == nil || !strings.Contains(err.Error(), "too many plugins register") {
+	if err == nil || !strings.Contains(err.Error(), "too many plugins are registering") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -128,7 +128,7 @@ func isQualified(name string) bool {
 // connect connects to a plugin and starts watching its devices.
 func (m *Manager) connect(ctx context.Context, resource, socket string) error {
 	if err := m.registrations.Wait(ctx); err != nil {
-		return fmt.Errorf("too many plugins register: %w", err)
+		return fmt.Errorf("too many plugins are registering: %w", err)
 	}
 	conn, err := pluginwatcher.Dial(socket, maxMessage)
 	if err != nil {
@@ -164,7 +164,7 @@ func (m *Manager) add(p *plugin) (isNew bool, err error) {
 	r := m.resources[p.resource]
 	if r == nil {
 		if len(m.resources) >= maxResources && !m.forgetOne() {
-			return false, fmt.Errorf("device plugins of this node provide %d resources already, which is the limit", maxResources)
+			return false, fmt.Errorf("device plugins of this node already provide %d resources, which is the limit", maxResources)
 		}
 		r, isNew = &provided{}, true
 		m.resources[p.resource] = r
@@ -176,7 +176,7 @@ func (m *Manager) add(p *plugin) (isNew bool, err error) {
 		}
 	}
 	if len(r.plugins) >= maxPlugins {
-		return false, fmt.Errorf("%d other plugins provide this resource already", len(r.plugins))
+		return false, fmt.Errorf("%d other plugins already provide this resource", len(r.plugins))
 	}
 	r.plugins = append(r.plugins, p)
 	return isNew, nil

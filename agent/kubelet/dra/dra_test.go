@@ -246,5 +246,5 @@ func TestRegistrationsThatFail(t *testing.T) {
 	for i := range maxDrivers {
 		n.drivers[fmt.Sprint("driver", i)] = &driver{}
 	}
-	n.want(n.Register(ctx, pluginwatcher.Plugin{Name: "gpu", Versions: services}), "200 DRA drivers already")
+	n.want(n.Register(ctx, pluginwatcher.Plugin{Name: "gpu", Versions: services}), "already has 200 DRA drivers")
 }

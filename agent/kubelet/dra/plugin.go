@@ -104,7 +104,7 @@ func (m *Manager) addPlugin(p *plugin) (first bool, err error) {
 	d := m.drivers[p.driver]
 	if first = d == nil; first {
 		if len(m.drivers) >= maxDrivers {
-			return false, fmt.Errorf("the node has %d DRA drivers already", maxDrivers)
+			return false, fmt.Errorf("the node already has %d DRA drivers", maxDrivers)
 		}
 		d = &driver{}
 		m.drivers[p.driver] = d

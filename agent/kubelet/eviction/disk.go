@@ -134,7 +134,7 @@ func (m *Manager) stopOverfull(ctx context.Context, t threshold, volumes []local
 			continue
 		}
 		m.deps.Volumes.Hold(v)
-		message := fmt.Sprintf("The node was low on resource: %v. The volume of claim %s %s. Its data is kept, and no pod gets it until it fits the claim. ", kinds[t.signal].resource, v.Claim, v.Excess())
+		message := fmt.Sprintf("The node was low on resource: %v. The volume of PVC %s %s. Its data is kept, but no pod can mount it until it fits the PVC's size. ", kinds[t.signal].resource, v.Claim, v.Excess())
 		for _, p := range users {
 			if !m.stuck[p.UID] && ctx.Err() == nil {
 				m.evict(ctx, t, p, pod.Eviction{Message: message})

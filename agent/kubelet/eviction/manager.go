@@ -184,7 +184,7 @@ func (m *Manager) reclaim(ctx context.Context, t threshold) bool {
 	resource := kinds[t.signal].resource
 	m.reminders.Do(func() {
 		m.deps.Event("EvictionThresholdMet", fmt.Sprintf("Attempting to reclaim %s: less than %s are available", resource, format(resource, t.value.Of(o[t.signal].capacity))))
-		m.deps.Log.Warn("the node runs out of a resource", "resource", string(resource), "signal", string(t.signal), "available", o[t.signal].available)
+		m.deps.Log.Warn("the node is running out of a resource", "resource", string(resource), "signal", string(t.signal), "available", o[t.signal].available)
 	})
 	if m.reclaimNode(ctx, t.signal) {
 		if o = m.deps.Node.observe(ctx); !o.met(t, true) {

@@ -97,7 +97,7 @@ func (s share) excess(disk space, quota int64) string {
 	case s.bytes-s.mostBytes > disk.free/2:
 		return fmt.Sprintf("%s, and only %s are free", amount, printable.Bytes(disk.free))
 	case disk.inodes > 0 && s.inodes-s.mostInodes > disk.freeInodes/2:
-		return fmt.Sprintf("%d deleted files in the trash, and the disk has only room for %d more", s.inodes, disk.freeInodes)
+		return fmt.Sprintf("%d deleted files in the trash, and the disk only has room for %d more", s.inodes, disk.freeInodes)
 	}
 	return ""
 }

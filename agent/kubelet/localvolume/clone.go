@@ -61,7 +61,7 @@ func (m *Manager) beginClone(p place, r volumeapi.Request) (*clone, error) {
 	}
 	// No pod could be stopped for what a copy takes.
 	if disk, err := p.dir.space(); m.isHeld(source.live()) || err == nil && m.evictsFor(disk) {
-		return nil, fmt.Errorf("%s is not copied while the disk is full, or while it exceeds its claim after filling the disk", r.Source)
+		return nil, fmt.Errorf("%s is not copied while the disk is full, or while it exceeds its PVC's size after filling the disk", r.Source)
 	}
 	if err := m.create(p, r); err != nil {
 		return nil, err

@@ -63,7 +63,7 @@ func (d *disks) check(dir directory) error {
 		return err
 	}
 	if d.has(dir) && !exists(dir.join(markFile)) {
-		return fmt.Errorf("the volumes in %s are missing, its disk is probably not mounted, or a mount hides them: correct that or, to go on with an empty disk, create the file %s", dir, dir.join(markFile))
+		return fmt.Errorf("the volumes in %s are missing, its disk is probably not mounted, or a mount hides them: correct that or, to continue with an empty disk, create the file %s", dir, dir.join(markFile))
 	}
 	return nil
 }

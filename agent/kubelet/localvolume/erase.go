@@ -23,7 +23,7 @@ func erase(path string) error {
 		name, doomed = strings.CutPrefix(name, newPrefix)
 	}
 	if _, ok := parseName(name); !ok || !doomed {
-		return fmt.Errorf("%s is not to be erased", path)
+		return fmt.Errorf("%s must not be erased", path)
 	}
 	project := projectquota.Of(path)
 	if err := rmtree.Remove(path); err != nil {

@@ -16,7 +16,7 @@ var (
 	// errNoVolume is returned for a volume that is on none of the node's disks.
 	errNoVolume = errors.New("the volume does not exist")
 	// errForeign is returned for a directory that the node does not manage.
-	errForeign = volumeapi.Errorf(volumeapi.StatusRefused, "Skiff has not created this directory, or its parent is not in volume-dir, so it is left alone")
+	errForeign = volumeapi.Errorf(volumeapi.StatusRefused, "Skiff did not create this directory, or its parent is not in volume-dir, so it is left alone")
 )
 
 // find returns the place of the volume with this path, which may be in the trash. If it is not there, find

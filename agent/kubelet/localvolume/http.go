@@ -27,7 +27,7 @@ func (m *Manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "POST " + volumeapi.PurgePath:
 		serve(w, r, withoutResponse(m.Purge))
 	default:
-		http.Error(w, "the node does not know this request: upgrade the servers", http.StatusMethodNotAllowed)
+		http.Error(w, "the node does not support this request: upgrade the servers", http.StatusMethodNotAllowed)
 	}
 }
 

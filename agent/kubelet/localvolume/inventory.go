@@ -69,7 +69,7 @@ func (m *Manager) Inventory() (volumeapi.Inventory, error) {
 		for _, v := range live {
 			if m.isHeld(v.Path) {
 				inv.Problems = append(inv.Problems, volumeapi.Problem{
-					What: fmt.Sprintf("volume %s of claim %s/%s exceeded its size when the disk ran full, so no pod gets it until it fits", v.Name, v.Namespace, v.Claim), Do: heldAdvice,
+					What: fmt.Sprintf("volume %s of PVC %s/%s exceeded its size when the disk filled up, so no pod can mount it until it fits", v.Name, v.Namespace, v.Claim), Do: heldAdvice,
 				})
 			}
 		}
@@ -87,7 +87,7 @@ func (m *Manager) Inventory() (volumeapi.Inventory, error) {
 		}
 		if s, err := dir.space(); err == nil && (s.isShort() || m.evictsFor(s)) {
 			inv.Problems = append(inv.Problems, volumeapi.Problem{
-				What: fmt.Sprintf("the disk with %s has only %s free, and its trash takes %s", dir, printable.Bytes(s.free), printable.Bytes(bytes)), Do: MakeRoom,
+				What: fmt.Sprintf("the disk with %s has only %s free, and its trash uses %s", dir, printable.Bytes(s.free), printable.Bytes(bytes)), Do: MakeRoom,
 			})
 		}
 	}

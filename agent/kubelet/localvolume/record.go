@@ -76,6 +76,6 @@ func (m *Manager) remember(p place, objects volumeapi.Record) error {
 // tryRemember is remember for what has to work on a full disk, too.
 func (m *Manager) tryRemember(p place, objects volumeapi.Record) {
 	if err := m.remember(p, objects); err != nil {
-		m.cfg.Log.Warn("cannot record the claim of a volume", "path", p.live(), "err", err)
+		m.cfg.Log.Warn("cannot record the PVC of a volume", "path", p.live(), "err", err)
 	}
 }

@@ -91,7 +91,7 @@ func (m *Manager) sweep(ctx context.Context) time.Duration {
 	defer m.mu.Unlock()
 	err := errors.Join(errs...)
 	if err != nil && m.sweepErr == nil && ctx.Err() == nil {
-		m.cfg.Log.Warn("cannot update the trash of volumes, retrying", "err", err)
+		m.cfg.Log.Warn("cannot update the volume trash, retrying", "err", err)
 	}
 	m.sweepErr = err
 	return next
@@ -143,7 +143,7 @@ func (m *Manager) expire(dir directory) (kept []entry, next time.Duration, err e
 			kept, next = append(kept, e), min(next, left)
 			continue
 		}
-		m.cfg.Log.Info("erasing a volume whose time in the trash is over", "path", e.Path, "deleted", e.Deleted)
+		m.cfg.Log.Info("erasing a volume that has expired in the trash", "path", e.Path, "deleted", e.Deleted)
 		err = errors.Join(err, e.condemn(e.Path))
 	}
 	return kept, next, err
@@ -186,7 +186,7 @@ func (m *Manager) makeRoom(dir directory, list []entry) error {
 			return err
 		}
 		err := m.ifTrashed(e, func() error {
-			m.cfg.Warn("TrashPurged", fmt.Sprintf("The deleted volume of claim %s/%s was erased early, because the disk with %s has less free space than volume-trash-min-free", e.Namespace, e.Claim, dir))
+			m.cfg.Warn("TrashPurged", fmt.Sprintf("The deleted volume of PVC %s/%s was erased early, because the disk with %s has less free space than volume-trash-min-free", e.Namespace, e.Claim, dir))
 			delete(m.unstamped, e.place)
 			return e.condemn(e.Path)
 		})

@@ -224,7 +224,7 @@ func TestDiskPressure(t *testing.T) {
 		t.Errorf("with an empty trash: %+v", problems)
 	}
 	must(t, n.delete(path))
-	if problems := n.inventory().Problems; len(problems) != 1 || !strings.HasSuffix(problems[0].What, "its trash takes 2.0 MiB") {
+	if problems := n.inventory().Problems; len(problems) != 1 || !strings.HasSuffix(problems[0].What, "its trash uses 2.0 MiB") {
 		t.Errorf("with a volume in the trash: %+v", problems)
 	}
 }

@@ -93,7 +93,7 @@ func (m *Manager) Hold(v Usage) {
 	}
 	m.held.Store(filepath.Base(v.Path), true)
 	_ = unix.Setxattr(v.Path, heldAttribute, nil, 0) // otherwise, it is held until the next start
-	m.cfg.Warn("VolumeExceedsClaim", fmt.Sprintf("The disk is running full, and the volume of claim %s/%s %s: %s", v.Namespace, v.Claim, v.Excess(), heldAdvice))
+	m.cfg.Warn("VolumeExceedsClaim", fmt.Sprintf("The disk is filling up, and the volume of PVC %s/%s %s: %s", v.Namespace, v.Claim, v.Excess(), heldAdvice))
 }
 
 func (m *Manager) isHeld(path string) bool {
@@ -115,7 +115,7 @@ func (m *Manager) CheckHeld(ctx context.Context, path string, size int64) error 
 		return err
 	}
 	if excess := (Usage{Used: used, Claimed: allowance(size)}).Excess(); excess != "" {
-		return fmt.Errorf("the volume has filled the node's disk, and %s: increase the claim, or delete it", excess)
+		return fmt.Errorf("the volume has filled the node's disk, and %s: expand the PVC, or delete it", excess)
 	}
 	m.held.Delete(filepath.Base(path))
 	_ = unix.Removexattr(path, heldAttribute) // otherwise, it is measured again for the next pod
@@ -126,14 +126,14 @@ func (m *Manager) CheckHeld(ctx context.Context, path string, size int64) error 
 func (u Usage) Excess() string {
 	switch {
 	case u.Used.Bytes > u.Claimed.Bytes && u.Claimed.Bytes == 0:
-		return fmt.Sprintf("takes %s, although the claim was deleted", printable.Bytes(u.Used.Bytes))
+		return fmt.Sprintf("uses %s, although the PVC was deleted", printable.Bytes(u.Used.Bytes))
 	case u.Used.Bytes > u.Claimed.Bytes:
-		return fmt.Sprintf("takes %s, although the claim is for %s", printable.Bytes(u.Used.Bytes), printable.Bytes(u.Claimed.Bytes))
+		return fmt.Sprintf("uses %s, although the PVC requests %s", printable.Bytes(u.Used.Bytes), printable.Bytes(u.Claimed.Bytes))
 	case u.Used.Inodes > u.Claimed.Inodes:
-		return fmt.Sprintf("has %d files, although the claim allows %d", u.Used.Inodes, u.Claimed.Inodes)
+		return fmt.Sprintf("has %d files, although the PVC allows %d", u.Used.Inodes, u.Claimed.Inodes)
 	}
 	return ""
 }
 
 // heldAdvice says how to go on with a volume that is held.
-const heldAdvice = "increase the claim or remove files; to free all of its space, delete the claim, and then run `skiff volume purge VOLUME`, which cannot be undone"
+const heldAdvice = "expand the PVC or remove files; to free all of its space, delete the PVC, and then run `skiff volume purge VOLUME`, which cannot be undone"

@@ -22,7 +22,7 @@ func TestHold(t *testing.T) {
 	n.create(volumeapi.Request{Name: nameOf("shop", 2), Parent: n.other, Record: volumeapi.RecordOf(claim, nil)}, 1)
 	must(t, n.CheckHeld(t.Context(), path, 1<<20))
 	all := n.Measure(t.Context(), func(dir string) bool { return dir == n.dir })
-	if len(all) != 1 || all[0].Excess() != "takes 3.0 MiB, although the claim is for 1.0 MiB" {
+	if len(all) != 1 || all[0].Excess() != "uses 3.0 MiB, although the PVC requests 1.0 MiB" {
 		t.Fatalf("measured: %+v", all)
 	}
 	n.Hold(all[0])

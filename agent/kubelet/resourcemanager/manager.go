@@ -109,7 +109,7 @@ func New(cfg Config) (*Manager, error) {
 		}
 	}
 	if err := m.load(); err != nil {
-		cfg.Log.Warn("cannot read which CPUs and memory containers have, they may get others", "err", err)
+		cfg.Log.Warn("cannot read which CPUs and memory containers have, they may get different ones", "err", err)
 	}
 	return m, nil
 }

@@ -69,7 +69,7 @@ func (m *Manager) save() {
 		err = atomicfile.WriteSync(m.cfg.RecordFile, data, 0o600)
 	}
 	if err != nil {
-		m.cfg.Log.Warn("cannot record which CPUs and memory containers have, they may get others after a restart", "err", err)
+		m.cfg.Log.Warn("cannot record which CPUs and memory containers have, they may get different ones after a restart", "err", err)
 		m.mu.Lock()
 		m.unsaved = true
 		m.mu.Unlock()

@@ -22,7 +22,7 @@ type calls struct {
 const maxHanging = 100
 
 // errRunning is returned while an earlier call with the same key has not returned.
-var errRunning = errors.New("an earlier operation on this volume has not ended yet")
+var errRunning = errors.New("an earlier operation on this volume has not finished yet")
 
 // returnGrace is how long a function may take to return after its context has ended.
 const returnGrace = time.Second
@@ -59,7 +59,7 @@ func call[T any](ctx context.Context, c *calls, namespace, key string, fn func(c
 			<-done
 			c.countHanging(namespace, -1)
 		}()
-		return none, fmt.Errorf("the operation hangs: %w", ctx.Err())
+		return none, fmt.Errorf("the operation is hung: %w", ctx.Err())
 	}
 }
 
@@ -70,7 +70,7 @@ func (c *calls) begin(namespace, key string) error {
 	case c.running[key]:
 		return errRunning
 	case namespace != "" && c.hanging[namespace] >= maxHanging:
-		return fmt.Errorf("%d operations on volumes of namespace %s hang, probably because a file server does not answer", c.hanging[namespace], namespace)
+		return fmt.Errorf("%d operations on volumes of namespace %s are hung, probably because a file server is not responding", c.hanging[namespace], namespace)
 	case c.running == nil:
 		c.running, c.hanging = map[string]bool{}, map[string]int{}
 	}

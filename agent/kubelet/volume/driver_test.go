@@ -94,7 +94,7 @@ func TestDriverHangs(t *testing.T) {
 		d := &driver{hang: make(chan struct{})}
 		m, _ := withDriver(t, d)
 		pod := podOf(t, nfsPod)
-		for _, want := range []string{"the operation hangs", "has not ended yet"} {
+		for _, want := range []string{"the operation is hung", "has not finished yet"} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			if _, err := m.SetUp(ctx, pod, nil); err == nil || !strings.Contains(err.Error(), want) {
@@ -154,7 +154,7 @@ func TestManyHang(t *testing.T) {
 		for i := range 150 {
 			err = setUp("a", i)
 		}
-		if err == nil || !strings.Contains(err.Error(), "100 operations on volumes of namespace a hang") || len(d.log) != 100 {
+		if err == nil || !strings.Contains(err.Error(), "100 operations on volumes of namespace a are hung") || len(d.log) != 100 {
 			t.Errorf("after %d mounts: %v", len(d.log), err)
 		}
 		if err := setUp("b", 0); err == nil || len(d.log) != 101 {

@@ -63,7 +63,7 @@ func fileSystem(ctx context.Context, device, want string, readOnly bool, log *sl
 		}
 		return "", fmt.Errorf("the disk has a file system of type %s, not %s", found[0], want)
 	case !empty && want == "":
-		return "", errors.New("the disk is neither empty nor has it a known file system: it may have data, so it is not formatted; set fsType to its file system, or use another disk")
+		return "", errors.New("the disk is not empty, and has no known file system: it may contain data, so it is not formatted; set fsType to its file system, or use another disk")
 	case !empty:
 		return want, nil // the kernel may know it
 	case readOnly:

@@ -131,7 +131,7 @@ func (m *Manager) changeGroup(ctx context.Context, s *Source, dir string, group 
 	go func() { done <- o.change(ctx, dir, policy(s.Pod)) }()
 	err := m.awaitChange(s, o, done)
 	if o.refused != nil {
-		m.cfg.Log.Warn("cannot give all files of a volume to fsGroup", "pod", s.Pod.Namespace+"/"+s.Pod.Name, "volume", s.Name, "err", o.refused)
+		m.cfg.Log.Warn("cannot apply fsGroup to all files of a volume", "pod", s.Pod.Namespace+"/"+s.Pod.Name, "volume", s.Name, "err", o.refused)
 	}
 	return err
 }

@@ -66,11 +66,11 @@ const leastMemoryMiB = 200
 func memory(context.Context) Result {
 	text, err := procField("/proc/meminfo", "MemTotal:")
 	if err != nil {
-		return warn(err.Error(), "cannot find out how much memory there is")
+		return warn(err.Error(), "cannot determine the amount of memory")
 	}
 	kib, err := strconv.Atoi(strings.TrimSuffix(text, " kB"))
 	if err != nil {
-		return warn(text, "cannot find out how much memory there is")
+		return warn(text, "cannot determine the amount of memory")
 	}
 	if mib := kib / 1024; mib < leastMemoryMiB {
 		return warn(fmt.Sprintf("%d MiB", mib), "256 MiB or more are recommended")
@@ -81,7 +81,7 @@ func memory(context.Context) Result {
 func (b Box) clock(context.Context) Result {
 	now := time.Now()
 	if now.Before(b.Built) {
-		return warn(now.UTC().Format(time.RFC3339)+", before this skiff was built", "set the clock, or run an NTP client; until then certificates look as if they were not valid yet, and jobs run at the wrong time")
+		return warn(now.UTC().Format(time.RFC3339)+", before this skiff was built", "set the clock, or run an NTP client; until then certificates appear not to be valid yet, and jobs run at the wrong time")
 	}
 	return ok("%s", now.UTC().Format(time.RFC3339))
 }
@@ -99,13 +99,13 @@ func (b Box) address(context.Context) Result {
 		other, err := hostnet.Selector{Link: b.Interface}.Find()
 		switch {
 		case err == nil && other[0].Is6():
-			return warn("only "+other[0].String()+", but the cluster's ranges are of IPv4",
-				"for a cluster of IPv6, set --cluster-cidr fd42::/48 --service-cidr fd43::/112; otherwise, no other box can reach this one")
+			return warn("only "+other[0].String()+", but the cluster's ranges are IPv4",
+				"for an IPv6 cluster, set --cluster-cidr fd42::/48 --service-cidr fd43::/112; otherwise, no other box can reach this one")
 		case err == nil:
-			return warn("only "+other[0].String()+", but the cluster's first ranges are of IPv6",
-				"put ranges of IPv4 first in --cluster-cidr and --service-cidr; otherwise, no other box can reach this one")
+			return warn("only "+other[0].String()+", but the cluster's first ranges are IPv6",
+				"put the IPv4 ranges first in --cluster-cidr and --service-cidr; otherwise, no other box can reach this one")
 		case b.Interface != "":
-			return warn("none on "+b.Interface, "set the interface up, or correct --node-interface; until then no other box can reach this one")
+			return warn("none on "+b.Interface, "bring the interface up, or correct --node-interface; until then no other box can reach this one")
 		}
 		return warn("none except loopback", "connect the box to a network, or set --node-ip; until then no other box can reach it")
 	}

@@ -51,13 +51,13 @@ func (b Box) dataDir(context.Context) Result {
 	case fs.Flags&unix.ST_RDONLY != 0:
 		return fail(dir+" is read-only", "choose another --data-dir")
 	case free < startMiB:
-		return fail(found, fmt.Sprintf("free some space: a start needs %d MiB", startMiB))
+		return fail(found, fmt.Sprintf("free some space: skiff needs %d MiB to start", startMiB))
 	case safepath.Stranger(dir) != "":
 		return warn(safepath.Stranger(dir), "whoever can do that can become root, and the cluster's administrator: correct its owner and mode, or choose another --data-dir")
 	case free < imagesMiB:
 		return warn(found, "free some space: images need several hundred MiB")
 	case fs.Files > 0 && fs.Ffree < leastInodes:
-		return warn(fmt.Sprintf("%d inodes free in %s", fs.Ffree, dir), "remove files: images have many")
+		return warn(fmt.Sprintf("%d inodes free in %s", fs.Ffree, dir), "remove some files: images need many inodes")
 	}
 	return ok("%s", found)
 }

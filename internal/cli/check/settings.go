@@ -33,7 +33,7 @@ func (b Box) volumeDirs(context.Context) Result {
 		found, do, _ := strings.Cut(firstLine(err), ": ")
 		return warn(found, do+"; until then, pods with volumes there do not start")
 	}
-	return ok("their disks are there")
+	return ok("their disks are mounted")
 }
 
 func (b Box) reserved(context.Context) Result {
@@ -41,7 +41,7 @@ func (b Box) reserved(context.Context) Result {
 		found, do, _ := strings.Cut(err.Error(), "; ")
 		return fail(found, cmp.Or(do, "correct the setting"))
 	}
-	return ok("the box has more")
+	return ok("within this box's capacity")
 }
 
 func firstLine(err error) string {

@@ -102,7 +102,7 @@ func Print(w io.Writer, results []Result) {
 			fmt.Fprintf(w, "              -> %s\n", r.Do)
 		}
 	}
-	fmt.Fprintf(w, "\n%d passed, %d failed, %d are for you to judge, %d do not apply\n", count[Pass], count[Fail], count[Warn], count[NotApplicable])
+	fmt.Fprintf(w, "\n%d passed, %d failed, %d need manual review, %d do not apply\n", count[Pass], count[Fail], count[Warn], count[NotApplicable])
 }
 
 // Passed reports whether nothing failed.

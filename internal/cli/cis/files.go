@@ -40,8 +40,8 @@ var controlPlaneFiles = []control{
 }
 
 var nodeFiles = []control{
-	{"4.1.1", "unit of the service, mode", mode(0o600, unit)},
-	{"4.1.2", "unit of the service, owner", owner(unit)},
+	{"4.1.1", "service unit, mode", mode(0o600, unit)},
+	{"4.1.2", "service unit, owner", owner(unit)},
 	{"4.1.3", "proxy's credentials, mode", absent(inMemory)},
 	{"4.1.4", "proxy's credentials, owner", absent(inMemory)},
 	{"4.1.5", "node's credentials, mode", mode(0o600, func(t *Target) string { return t.in("pki", "*kubelet*.pem") })},

@@ -15,7 +15,7 @@ var kubeletControls = []control{
 	{"4.2.2", "the node authorizes requests", nodeAuthorization},
 	{"4.2.3", "client CA of the node", nodeClients},
 	{"4.2.4", "read-only port of the node", closed(10255)},
-	{"4.2.5", "timeout of idle streams", always("streams end after four idle hours, upstream's default")},
+	{"4.2.5", "idle timeout for streams", always("streams end after four idle hours, upstream's default")},
 	{"4.2.6", "iptables rules", absent("services use nftables, in a table of their own that cannot be switched off")},
 	{"4.2.7", "name of the node", nodeName},
 	{"4.2.8", "rate of events", always("similar events are counted, not dropped")},
@@ -23,7 +23,7 @@ var kubeletControls = []control{
 	{"4.2.10", "the node's client certificate is renewed automatically", certificateFile("apiserver-kubelet-client.pem")},
 	{"4.2.11", "the node's certificate is renewed automatically", nodeCertificate},
 	{"4.2.12", "ciphers of the node", nodeCiphers},
-	{"4.2.13", "limit of processes per pod", nodeFlag("pod-max-pids", func(v string) bool { return v != "" && v != "-1" && v != "0" })},
+	{"4.2.13", "PID limit per pod", nodeFlag("pod-max-pids", func(v string) bool { return v != "" && v != "-1" && v != "0" })},
 	{"4.2.14", "default seccomp profile", nodeFlag("seccomp-default", func(v string) bool { return v == "true" })},
 	{"4.3.1", "metrics of the service proxy", closed(10249)},
 }

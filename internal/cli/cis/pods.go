@@ -11,7 +11,7 @@ import (
 )
 
 var podSecurity = []control{
-	{"5.2.1", "something decides which pods may run", plugin("PodSecurity", "")},
+	{"5.2.1", "a policy controls which pods may run", plugin("PodSecurity", "")},
 	{"5.2.2", "privileged containers", admits(func(p *corev1.PodSpec, c *corev1.SecurityContext) { c.Privileged = ptr.To(true) })},
 	{"5.2.3", "pods that see the host's processes", admits(func(p *corev1.PodSpec, _ *corev1.SecurityContext) { p.HostPID = true })},
 	{"5.2.4", "pods that share the host's IPC", admits(func(p *corev1.PodSpec, _ *corev1.SecurityContext) { p.HostIPC = true })},

@@ -24,9 +24,9 @@ var store = []control{
 	{"2.2", "clients of the store need a certificate", unlessEtcd(peersOnly)},
 	{"2.3", "no self-signed certificates", unlessEtcd(certificateFile("peer.pem"))},
 	{"2.4", "certificate between servers", unlessEtcd(certificateFile("peer.pem"))},
-	{"2.5", "servers need a certificate for each other", unlessEtcd(peersOnly)},
+	{"2.5", "servers authenticate each other with certificates", unlessEtcd(peersOnly)},
 	{"2.6", "no self-signed certificates between servers", unlessEtcd(certificateFile("peer.pem"))},
-	{"2.7", "separate authority for the store", unlessEtcd(ownAuthority)},
+	{"2.7", "separate CA for the store", unlessEtcd(ownAuthority)},
 }
 
 // unlessEtcd makes a control manual if the state is in an external etcd, which this box cannot inspect.

@@ -70,10 +70,10 @@ func ciphers(ctx context.Context, address string) finding {
 	}
 	s, err := shake(ctx, address, &tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: weak()}) //nolint:gosec // see above
 	if err == nil {
-		return fail(fmt.Sprintf("%s agrees on %s", address, tls.CipherSuiteName(s.CipherSuite)), "this version has no flag for it")
+		return fail(fmt.Sprintf("%s negotiates %s", address, tls.CipherSuiteName(s.CipherSuite)), "this version has no flag for it")
 	}
 	if s, err = shake(ctx, address, &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}); err == nil { //nolint:gosec // see above
-		return fail(fmt.Sprintf("%s agrees on %s", address, tls.VersionName(s.Version)), "this version has no flag for it")
+		return fail(fmt.Sprintf("%s negotiates %s", address, tls.VersionName(s.Version)), "this version has no flag for it")
 	}
 	return pass("%s refuses clients that only have weak ciphers, or no TLS 1.2", address)
 }
@@ -188,11 +188,11 @@ func rootCA(ctx context.Context, t *Target) finding {
 	var refused *tls.CertificateVerificationError
 	switch {
 	case errors.As(err, &refused):
-		return fail(fmt.Sprintf("the config map kube-root-ca.crt does not verify the server's certificate: %v", refused.Err), "delete the config map, the server creates it again")
+		return fail(fmt.Sprintf("the ConfigMap kube-root-ca.crt does not verify the server's certificate: %v", refused.Err), "delete the ConfigMap, the server creates it again")
 	case err != nil:
 		return unknown(err)
 	}
-	return pass("the config map kube-root-ca.crt verifies the server's certificate")
+	return pass("the ConfigMap kube-root-ca.crt verifies the server's certificate")
 }
 
 // closed checks that nothing listens on a port of an upstream component.

@@ -125,7 +125,7 @@ func editConfig(text []byte, edit func(*yaml.Node)) ([]byte, error) {
 	}
 	m := doc.Content[0]
 	if m.Kind != yaml.MappingNode {
-		return nil, errors.New("must have lines like KEY: VALUE")
+		return nil, errors.New("must consist of lines like KEY: VALUE")
 	}
 	edit(m)
 	if len(m.Content) == 0 && doc.HeadComment+doc.FootComment == "" {

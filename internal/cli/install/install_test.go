@@ -272,7 +272,7 @@ func TestFailures(t *testing.T) {
 		"files are not accepted": {func(b *box) (context.Context, func(*Options)) { b.system.Fail = "Reload"; return nil, nil }, "the fake fails to Reload"},
 		"enabling":               {func(b *box) (context.Context, func(*Options)) { b.system.Fail = "SetEnabled"; return nil, nil }, "the fake fails to SetEnabled"},
 		"starting":               {func(b *box) (context.Context, func(*Options)) { b.system.Fail = "Start"; return nil, nil }, "the fake fails to Start"},
-		"the server fails":       {func(b *box) (context.Context, func(*Options)) { b.broken = "v2"; return nil, nil }, "skiff server does not start: v2 is broken"},
+		"the server fails":       {func(b *box) (context.Context, func(*Options)) { b.broken = "v2"; return nil, nil }, "skiff server failed to start: v2 is broken"},
 		"the server gets stuck": {func(b *box) (context.Context, func(*Options)) {
 			b.slow = "v2"
 			return nil, func(o *Options) { o.Patience = 50 * time.Millisecond }
@@ -483,14 +483,14 @@ func TestRefused(t *testing.T) {
 		"another role":                      {func(b *box) { b.mustInstall("v1") }, func(o *Options) { o.Role = datadir.Agent }, "change its role with `skiff rejoin agent "},
 		"another data directory":            {func(b *box) { b.mustInstall("v1") }, func(o *Options) { o.DataDir = "/srv" }, "/srv has no copy of it"},
 		"another directory for the program": {func(b *box) { b.mustInstall("v1") }, func(o *Options) { o.BinDir = "/opt/bin" }, "skiff is in /usr/local/bin"},
-		"a service made by hand":            {func(b *box) { b.write(unit, "mine") }, nil, "/etc/fake/skiff exists, and was not made by `skiff install`"},
+		"a service made by hand":            {func(b *box) { b.write(unit, "mine") }, nil, "/etc/fake/skiff exists, and was not created by `skiff install`"},
 		"a server in a terminal": {func(b *box) {
 			d, err := datadir.Open(b.path(dataDir), datadir.Server)
 			b.must(err)
 			b.Cleanup(func() { d.Close() })
 		}, nil, "/var/lib/skiff is in use by process"},
 		"a damaged record":         {func(b *box) { b.write(RecordFile, "{") }, nil, RecordFile + " is damaged"},
-		"a damaged configuration":  {func(b *box) { b.write(ConfigFile, "- a\n") }, with(server), ConfigFile + ": must have lines like KEY: VALUE"},
+		"a damaged configuration":  {func(b *box) { b.write(ConfigFile, "- a\n") }, with(server), ConfigFile + ": must consist of lines like KEY: VALUE"},
 		"a directory without room": {nil, func(o *Options) { o.BinDir = "/../../../../../../../../proc" }, "choose another directory with --bin-dir"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -23,11 +23,11 @@ func (r *Record) CheckDataDir(dataDir string) error {
 	old, _ := datadir.ReadMarker(r.path(r.DataDir)) // its disk may be broken
 	switch {
 	case moved == nil:
-		return fmt.Errorf("this box has a skiff with the data directory %[1]s, and %[2]s has no copy of it: to move it to an empty directory, "+how, r.DataDir, dataDir)
+		return fmt.Errorf("skiff is installed with the data directory %[1]s, and %[2]s has no copy of it: to move it to an empty directory, "+how, r.DataDir, dataDir)
 	case old == nil || datadir.PlaceOf(r.path(r.DataDir)).Real == datadir.PlaceOf(r.path(dataDir)).Real:
 		return nil
 	case old.Node != moved.Node || old.Authority != moved.Authority:
-		return fmt.Errorf("this box has a skiff with the data directory %s, and %s belongs to another node or cluster: leave out --data-dir", r.DataDir, dataDir)
+		return fmt.Errorf("skiff is installed with the data directory %s, and %s belongs to another node or cluster: leave out --data-dir", r.DataDir, dataDir)
 	}
 	if owner, _ := datadir.OwnerOf(r.path(r.DataDir)); owner != nil {
 		return fmt.Errorf("%[1]s is still in use, so its copy is out of date: "+how, r.DataDir, dataDir)

@@ -39,7 +39,7 @@ func (i *installation) usePackage(removal string) error {
 	if same, err := sameFile(i.Executable, i.path(packagedProgram)); err != nil || same {
 		return err
 	}
-	return fmt.Errorf("this box has skiff as a package: upgrade it with the package manager, or remove it first: %s", removal)
+	return fmt.Errorf("skiff is installed as a package: upgrade it with the package manager, or remove it first: %s", removal)
 }
 
 func sameFile(a, b string) (bool, error) {

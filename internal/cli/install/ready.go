@@ -26,7 +26,7 @@ func (i *installation) awaitReady(ctx context.Context) error {
 		return nil
 	}
 	if now, markerErr := datadir.ReadMarker(i.path(i.DataDir)); i.marker != nil && markerErr == nil && now != nil && !now.UsableBy(i.marker) {
-		return finalError{fmt.Errorf("%w. Skiff %s stays installed, because %s has its format now, which %s cannot read: fix the cause, or restore a backup with %s",
+		return finalError{fmt.Errorf("%w. Skiff %s stays installed, because %s now uses its data format, which %s cannot read: fix the cause, or restore a backup with %s",
 			err, version.Skiff, i.DataDir, i.marker.Skiff, i.marker.Skiff)}
 	}
 	return err
@@ -46,7 +46,7 @@ func (i *installation) follow(ctx context.Context) (err error) {
 			return err != nil
 		}
 		if reason := failed(s); reason != "" {
-			err = fmt.Errorf("skiff %s does not start: %s%s", i.Role, reason, i.lastWords())
+			err = fmt.Errorf("skiff %s failed to start: %s%s", i.Role, reason, i.lastWords())
 			return true
 		}
 		if superseded := membership.Superseded(i.path(i.DataDir)); superseded != nil { // it would never be ready
@@ -87,7 +87,7 @@ func (i *installation) notStarted(ctx context.Context) error {
 	if s, err := runstate.Read(i.runDir()); s != nil || err != nil {
 		return err
 	}
-	return fmt.Errorf("skiff %s does not start%s", i.Role, i.seeLog())
+	return fmt.Errorf("skiff %s failed to start%s", i.Role, i.seeLog())
 }
 
 // seeLog says how to read the log, or what was in it if it will be removed with the service.

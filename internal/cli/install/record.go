@@ -89,7 +89,7 @@ func (r *Record) accepts(role datadir.Role, dataDir string) error {
 	if r.DataDir == dataDir {
 		return &datadir.RoleError{Dir: dataDir, Is: r.Role, As: role}
 	}
-	return fmt.Errorf("this box has a skiff %s with the data directory %s already: leave out --data-dir", r.Role, r.DataDir)
+	return fmt.Errorf("a skiff %s is already installed with the data directory %s: leave out --data-dir", r.Role, r.DataDir)
 }
 
 // owns returns an error if one of the files exists, but was not written by an installation.
@@ -105,7 +105,7 @@ func (r *Record) owns(root string, files []initsystem.File) error {
 		if err != nil {
 			return err
 		}
-		return fmt.Errorf("%s exists, and was not made by `skiff install`: stop that service, remove the file, and try again", f.Path)
+		return fmt.Errorf("%s exists, and was not created by `skiff install`: stop that service, remove the file, and try again", f.Path)
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func (r *Record) Remove(ctx context.Context, system initsystem.System) (notes []
 	errs = append(errs, system.Reload(ctx, r.Service()))
 	if r.Config != nil {
 		if r.changedByUser(ConfigFile) {
-			notes = append(notes, ConfigFile+" stays, because it existed before the installation, and was changed since")
+			notes = append(notes, ConfigFile+" stays, because it existed before the installation, and has been changed since")
 		} else {
 			errs = append(errs, r.Config.restore(r.path(ConfigFile)))
 		}

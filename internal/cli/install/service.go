@@ -69,7 +69,7 @@ func stopService(ctx context.Context, system initsystem.System, s initsystem.Ser
 			return err
 		}
 		if !chans.Sleep(ctx, 10*time.Millisecond) {
-			return fmt.Errorf("%s does not stop: %w", owner, ctx.Err())
+			return fmt.Errorf("%s did not stop: %w", owner, ctx.Err())
 		}
 	}
 }

@@ -32,9 +32,9 @@ func cluster(ctx context.Context, o *Options, r *Report) []Problem {
 			err = failed.Err // without the request, whose URL says nothing to users
 		}
 		if r.Role == datadir.Agent {
-			return []Problem{{"no server answers: " + firstLine(err.Error()), "check the servers, and the network; the pods on this box keep running"}}
+			return []Problem{{"no server is responding: " + firstLine(err.Error()), "check the servers, and the network; the pods on this box keep running"}}
 		}
-		what := "the API does not answer: " + firstLine(err.Error())
+		what := "the API is not responding: " + firstLine(err.Error())
 		if failed := failedChecks(err); failed != "" {
 			what = "the API is not ready: " + shorten(failed)
 		}
@@ -98,7 +98,7 @@ func servers(ctx context.Context, o *Options, r *Report) (list []Problem) {
 	}
 	r.Cluster.Etcd = slices.ContainsFunc(members, func(m membership.Member) bool { return m.External })
 	if r.Cluster.Leader == "" && r.Cluster.Etcd {
-		return []Problem{{"this server cannot use etcd, or a leader is being chosen", "check etcd, and see this server's log"}}
+		return []Problem{{"this server cannot use etcd, or a leader is being elected", "check etcd, and see this server's log"}}
 	}
 	foreign := ""
 	for _, m := range members {
@@ -111,18 +111,18 @@ func servers(ctx context.Context, o *Options, r *Report) (list []Problem) {
 			list = append(list, Problem{fmt.Sprintf("server %s was recovered or restored, and belongs to another half of the cluster", m.ID), "run `skiff status` there"})
 			continue
 		}
-		do := "check that it runs"
+		do := "check that it is running"
 		if r.Cluster.Leader != "" { // otherwise it cannot be removed
 			do += "; if it is gone for good: skiff node remove " + m.ID
 		}
-		list = append(list, Problem{fmt.Sprintf("server %s does not answer%s", m.ID, since(m.LastSeen, o.Now)), do})
+		list = append(list, Problem{fmt.Sprintf("server %s has been unreachable%s", m.ID, since(m.LastSeen, o.Now)), do})
 	}
 	if r.Cluster.Leader == "" {
 		do := "start the other servers; if they are gone for good, stop this one and run: skiff server --recover"
 		if foreign != "" {
 			do = membership.RejoinAdvice(foreign)
 		}
-		list = append(list, Problem{"there is no leader: the cluster cannot be changed", do})
+		list = append(list, Problem{"there is no leader: the cluster cannot be changed without quorum", do})
 	}
 	return list
 }
@@ -176,7 +176,7 @@ var scarce = map[corev1.NodeConditionType]string{
 func shortages(n *corev1.Node, now time.Time) (list []Problem) {
 	for _, c := range n.Status.Conditions {
 		if what, ok := scarce[c.Type]; ok && c.Status == corev1.ConditionTrue {
-			list = append(list, Problem{fmt.Sprintf("node %s is short of %s%s", n.Name, what, since(c.LastTransitionTime.Time, now)), "free some there; until a few minutes after that, it may evict pods, and new ones may wait"})
+			list = append(list, Problem{fmt.Sprintf("node %s has been low on %s%s", n.Name, what, since(c.LastTransitionTime.Time, now)), "free some on that node; until a few minutes later, it may evict pods, and new ones may stay Pending"})
 		}
 	}
 	return list
@@ -189,9 +189,9 @@ func notReady(n *corev1.Node, now time.Time) (Problem, bool) {
 	case c == nil:
 		return Problem{fmt.Sprintf("node %s has never reported", n.Name), "see the log of its agent"}, true
 	case c.Status == corev1.ConditionUnknown:
-		return Problem{fmt.Sprintf("node %s does not report%s", n.Name, since(c.LastTransitionTime.Time, now)), "check that it runs and reaches a server: run `skiff status` there"}, true
+		return Problem{fmt.Sprintf("node %s has not reported%s", n.Name, since(c.LastTransitionTime.Time, now)), "check that it is running and can reach a server: run `skiff status` there"}, true
 	case c.Status != corev1.ConditionTrue:
-		return Problem{fmt.Sprintf("node %s is not ready%s: %s", n.Name, since(c.LastTransitionTime.Time, now), firstLine(c.Message)), "run `skiff status` there"}, true
+		return Problem{fmt.Sprintf("node %s has been NotReady%s: %s", n.Name, since(c.LastTransitionTime.Time, now), firstLine(c.Message)), "run `skiff status` there"}, true
 	}
 	return Problem{}, false
 }
@@ -214,7 +214,7 @@ func certificates(ctx context.Context, o *Options, _ *Report) (list []Problem) {
 		}
 		list = append(list, Problem{
 			fmt.Sprintf("the setting %s is not the same on %s", key, strings.Join(groups, " as on ")),
-			"set it on every server, and restart them; until then, its effect depends on which server answers or leads",
+			"set it on every server, and restart them; until then, its effect depends on which server handles the request or is the leader",
 		})
 	}
 	for _, c := range s.Certificates {
@@ -241,7 +241,7 @@ func backups(ctx context.Context, o *Options, _ *Report) []Problem {
 	if metric(text, "skiff_backup_failures_total") == 0 || o.Now.Sub(last) < 2*o.BackupInterval+backupDelay {
 		return nil
 	}
-	return []Problem{{"this server's backups fail", "try `skiff backup save FILE`, and see `skiff backup list`" + o.Instance.seeLog()}}
+	return []Problem{{"this server's backups are failing", "try `skiff backup save FILE`, and see `skiff backup list`" + o.Instance.seeLog()}}
 }
 
 // metric returns the value of a metric without labels, 0 if there is none.

@@ -116,7 +116,7 @@ func (i *Instance) NotRunning(now time.Time) error {
 func (i *Instance) ended(now time.Time) string {
 	switch s := i.State; {
 	case s == nil:
-		return "nothing has started it since the box has booted"
+		return "nothing has started it since the box booted"
 	case s.Phase == runstate.Stopped:
 		return "it was stopped" + ago(s.Since, now)
 	default:

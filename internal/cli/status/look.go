@@ -37,7 +37,7 @@ type Options struct {
 	Public bool
 }
 
-var onlyRoot = Problem{"only root may see what runs on this box", "run this with sudo"}
+var onlyRoot = Problem{"only root may see what is running on this box", "run this with sudo"}
 
 // Look reports the state of the server or agent on this box, as far as it can find out until ctx ends.
 func Look(ctx context.Context, o Options) *Report {
@@ -47,7 +47,7 @@ func Look(ctx context.Context, o Options) *Report {
 		// The start of such a server never finishes, and what its state says is no longer true.
 		r.superseded = true
 		sources = slices.Insert(sources, 0, func(context.Context, *Options, *Report) []Problem {
-			return []Problem{{"this server takes no writes: " + err.Cause(), err.Advice()}}
+			return []Problem{{"this server refuses writes: " + err.Cause(), err.Advice()}}
 		})
 	} else if o.Client != nil && r.Running && (r.Phase == runstate.Ready || r.Phase == "") {
 		sources = append(sources, cluster)
@@ -111,7 +111,7 @@ func process(_ context.Context, o *Options, r *Report) []Problem {
 	case i.State != nil && i.State.Phase == runstate.Starting && i.State.Before != nil:
 		return []Problem{{"the last start failed: " + firstLine(i.State.Before.Error), "correct this, if the start fails again" + i.seeLog()}}
 	case r.Phase == runstate.Starting && !r.Since.IsZero() && o.Now.Sub(r.Since) > patience && !r.superseded:
-		return []Problem{{"the start has not finished", "find out what it waits for" + i.seeLog()}}
+		return []Problem{{"the start has not finished", "find out what it is waiting for" + i.seeLog()}}
 	case i.State != nil && i.State.ServerDown && o.Client == nil:
 		return []Problem{{"no server answered when the agent started", "check the servers, and the network"}}
 	}
@@ -136,7 +136,7 @@ func configuration(_ context.Context, o *Options, _ *Report) []Problem {
 // archives reports the files in the images directory that could not be imported.
 func archives(_ context.Context, o *Options, _ *Report) (list []Problem) {
 	for _, text := range images.NewDirImporter(o.Instance.DataDir, nil, nil).Failed() {
-		list = append(list, Problem{"an archive of images is not imported: " + firstLine(text), "copy it again, or remove it"})
+		list = append(list, Problem{"an image archive was not imported: " + firstLine(text), "copy it again, or remove it"})
 	}
 	return list
 }

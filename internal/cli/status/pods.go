@@ -116,7 +116,7 @@ func shorten(text string) string {
 }
 
 const (
-	crashing = "its container crashes again and again"
+	crashing = "its container keeps crashing"
 	noImage  = "cannot pull "
 )
 
@@ -133,7 +133,7 @@ func podProblem(p *corev1.Pod, now time.Time) string {
 	if p.DeletionTimestamp != nil {
 		// The timestamp is when the grace period ends.
 		if now.Sub(p.DeletionTimestamp.Time) > patience {
-			return "it should have ended by now"
+			return "it is stuck in Terminating"
 		}
 		return ""
 	}
@@ -184,7 +184,7 @@ func schedulingProblem(message string) string {
 func resizeProblem(c *corev1.PodCondition, now time.Time) string {
 	waits := c.Type == corev1.PodResizePending || c.Type == corev1.PodResizeInProgress && c.Reason != ""
 	if waits && (c.Reason == corev1.PodReasonInfeasible || now.Sub(c.LastTransitionTime.Time) > patience) {
-		return shorten("it is not resized: " + firstLine(c.Message))
+		return shorten("its resize has not completed: " + firstLine(c.Message))
 	}
 	return ""
 }

@@ -204,7 +204,7 @@ func (c *Cluster) String() string {
 			text += " (leader: " + c.Leader + ")"
 		}
 		if c.Servers == 2 && !c.Etcd { // people add the second one so that one may fail
-			text += "; changes need both"
+			text += "; quorum needs both"
 		}
 	}
 	return text

@@ -57,7 +57,7 @@ func charts(ctx context.Context, o *Options, _ *Report) (list []Problem) {
 func manifestFiles(ctx context.Context, o *Options, _ *Report) (list []Problem) {
 	var found manifests.Overview
 	if err := get(ctx, o.Client, manifests.Path, &found); err != nil && !apierrors.IsNotFound(err) { // an earlier version answers
-		return unknown("problems of manifests", err)
+		return unknown("manifest problems", err)
 	}
 	for _, p := range found.Problems {
 		if p.Detail != "" {

@@ -119,14 +119,14 @@ func TestServer(t *testing.T) {
 	r := Look(t.Context(), o)
 	want := []string{
 		"data directory: 9 MiB free",
-		"server two does not answer for 60m",
-		"node box is short of disk space for 60s",
-		"node two does not report for 5m",
-		"node three is not ready for 5m: no network",
-		"pod shop/web-1 and 1 more: its container crashes again and again",
+		"server two has been unreachable for 60m",
+		"node box has been low on disk space for 60s",
+		"node two has not reported for 5m",
+		"node three has been NotReady for 5m: no network",
+		"pod shop/web-1 and 1 more: its container keeps crashing",
 		"the setting pod-security is not the same on box as on three and two",
 		"the certificate server expires in 2d",
-		"this server's backups fail",
+		"this server's backups are failing",
 	}
 	if os.Geteuid() != 0 {
 		want = want[1:]
@@ -185,16 +185,16 @@ func TestNoLeader(t *testing.T) {
 		"/api/v1/nodes": corev1.NodeList{}, "/api/v1/pods": corev1.PodList{},
 	})})
 	want := []Problem{
-		{"server two does not answer", "check that it runs"},
-		{"there is no leader: the cluster cannot be changed", "start the other servers; if they are gone for good, stop this one and run: skiff server --recover"},
+		{"server two has been unreachable", "check that it is running"},
+		{"there is no leader: the cluster cannot be changed without quorum", "start the other servers; if they are gone for good, stop this one and run: skiff server --recover"},
 	}
 	if !slices.Equal(r.Problems, want) {
 		t.Errorf("problems %+v", r.Problems)
 	}
-	if out := text(t, r); !strings.Contains(out, "1 of 2 servers reachable; changes need both\n") {
+	if out := text(t, r); !strings.Contains(out, "1 of 2 servers reachable; quorum needs both\n") {
 		t.Errorf("text:\n%s", out)
 	}
-	if r.Cluster.Etcd = true; strings.Contains(text(t, r), "need both") {
+	if r.Cluster.Etcd = true; strings.Contains(text(t, r), "needs both") {
 		t.Error("servers with etcd do not vote")
 	}
 }
@@ -231,7 +231,7 @@ func TestAgent(t *testing.T) {
 	}
 	server := check.Check{Name: "server", Look: func(context.Context) check.Result { return check.Result{Verdict: check.Fail, Found: "refused"} }}
 	r = Look(t.Context(), Options{Instance: running(datadir.Agent), Client: gone, Checks: []check.Check{server}, Now: now})
-	if len(r.Problems) != 1 || r.Problems[0].What != "no server answers: dial tcp 127.0.0.1:1: connect: connection refused" {
+	if len(r.Problems) != 1 || r.Problems[0].What != "no server is responding: dial tcp 127.0.0.1:1: connect: connection refused" {
 		t.Errorf("without the server: %+v", r.Problems)
 	}
 }
@@ -252,7 +252,7 @@ func TestPhases(t *testing.T) {
 		{"starting again", true, &runstate.State{Phase: runstate.Starting, Before: failed}, ExitDown, "starting", "the last start failed: port 6443 is in use"},
 		{"failed", false, &runstate.State{Phase: runstate.Failed, Since: now.Add(-time.Minute), Error: "the disk is full\nmore"}, ExitDown, "not running for 60s", "it failed 60s ago: the disk is full"},
 		{"stopped", false, &runstate.State{Phase: runstate.Stopped, Since: now.Add(-time.Minute)}, ExitDown, "not running for 60s", "it was stopped 60s ago"},
-		{"not started", false, nil, ExitDown, "not running", "nothing has started it since the box has booted"},
+		{"not started", false, nil, ExitDown, "not running", "nothing has started it since the box booted"},
 		{"an earlier version", true, nil, ExitOK, "running", ""},
 		{"an earlier version, started later", true, &runstate.State{Phase: runstate.Stopped}, ExitOK, "running", ""},
 	} {
@@ -296,14 +296,14 @@ func TestPodProblems(t *testing.T) {
 			"no node can run it: 1 Insufficient cpu.",
 		},
 		{"deferred", condition(corev1.PodResizePending, corev1.PodReasonDeferred, "no room", time.Second), ""},
-		{"deferred for long", condition(corev1.PodResizePending, corev1.PodReasonDeferred, "no room", time.Hour), "it is not resized: no room"},
-		{"infeasible", condition(corev1.PodResizePending, corev1.PodReasonInfeasible, "static", time.Second), "it is not resized: static"},
-		{"resize fails", condition(corev1.PodResizeInProgress, corev1.PodReasonError, "in use", time.Hour), "it is not resized: in use"},
+		{"deferred for long", condition(corev1.PodResizePending, corev1.PodReasonDeferred, "no room", time.Hour), "its resize has not completed: no room"},
+		{"infeasible", condition(corev1.PodResizePending, corev1.PodReasonInfeasible, "static", time.Second), "its resize has not completed: static"},
+		{"resize fails", condition(corev1.PodResizeInProgress, corev1.PodReasonError, "in use", time.Hour), "its resize has not completed: in use"},
 		{"gated", condition(corev1.PodScheduled, corev1.PodReasonSchedulingGated, "", time.Hour), ""},
 		{"not ready yet", condition(corev1.PodReady, "", "", time.Second), ""},
 		{"never ready", condition(corev1.PodReady, "", "", time.Hour), "it is not ready"},
 		{"ends", ending, ""},
-		{"does not end", stuck, "it should have ended by now"},
+		{"does not end", stuck, "it is stuck in Terminating"},
 	} {
 		if got := podProblem(&tc.pod, now); got != tc.want {
 			t.Errorf("%s: %q", tc.name, got)

@@ -58,7 +58,7 @@ func ownTrash(n *corev1.Node, dataDir string) []Problem {
 	if !pressed || bytes == 0 {
 		return nil
 	}
-	return []Problem{{"the trash of volumes takes " + printable.Bytes(bytes) + " on this box", "on a server: " + localvolume.MakeRoom}}
+	return []Problem{{"the volume trash uses " + printable.Bytes(bytes) + " on this box", "on a server: " + localvolume.MakeRoom}}
 }
 
 // claims reports the claims that have been deleted, and only exist until their pods end. The application
@@ -93,7 +93,7 @@ func claims(ctx context.Context, o *Options, _ *Report) (list []Problem) {
 			pv = &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: c.Spec.VolumeName}} // the warning matters more
 		}
 		list = append(list, Problem{
-			fmt.Sprintf("claim %s/%s has been deleted, and is Terminating: it loses its volume as soon as pod %s ends", c.Namespace, c.Name, pods[c.Namespace][user].Name),
+			fmt.Sprintf("PVC %s/%s has been deleted, and is Terminating: it loses its volume as soon as pod %s ends", c.Namespace, c.Name, pods[c.Namespace][user].Name),
 			howToKeep(c, pv),
 		})
 	}
@@ -109,5 +109,5 @@ func howToKeep(c *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) str
 	if volumeapi.IsLocal(pv) {
 		return fmt.Sprintf("%s; when the pod has ended: skiff volume undelete %s --replace", first, pv.Name)
 	}
-	return fmt.Sprintf("%s; when the pod has ended, remove the volume's claimRef, and create claim %s again with volumeName %s", first, c.Name, pv.Name)
+	return fmt.Sprintf("%s; when the pod has ended, remove the volume's claimRef, and recreate PVC %s with volumeName %s", first, c.Name, pv.Name)
 }

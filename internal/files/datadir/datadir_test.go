@@ -279,7 +279,7 @@ func TestStopOthers(t *testing.T) {
 		if err != nil || owner == nil {
 			t.Fatalf("owner %v, %v", owner, err)
 		}
-		if err := owner.Stop(t.Context()); err == nil || !strings.Contains(err.Error(), "wait until it has ended") {
+		if err := owner.Stop(t.Context()); err == nil || !strings.Contains(err.Error(), "wait for it to finish") {
 			t.Error(err)
 		}
 		stays(t, cmd)
@@ -310,7 +310,7 @@ func TestStopInTime(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := owner.Stop(ctx); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "does not stop") {
+	if err := owner.Stop(ctx); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "did not stop") {
 		t.Errorf("error %v", err)
 	}
 	if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {

@@ -130,7 +130,7 @@ func hasVariable(environ []byte, variable string) bool {
 // no longer has the directory locked, or is neither server nor agent, is left alone.
 func (o *Owner) Stop(ctx context.Context) error {
 	if o.Role != Server && o.Role != Agent {
-		return fmt.Errorf("%s is in use by %s, wait until it has ended", o.dir, o)
+		return fmt.Errorf("%s is in use by %s, wait for it to finish", o.dir, o)
 	}
 	// The descriptor refers to this process even if its PID is reused. So it must be opened before
 	// the process is checked again.
@@ -151,13 +151,13 @@ func (o *Owner) Stop(ctx context.Context) error {
 	for {
 		gone, err := waitFor(fd, 100*time.Millisecond)
 		if err != nil {
-			return fmt.Errorf("wait for the end of %s: %w", o, err)
+			return fmt.Errorf("wait for %s to exit: %w", o, err)
 		}
 		if gone {
 			return nil
 		}
 		if ctx.Err() != nil {
-			return fmt.Errorf("%s does not stop, stop it first: %w", o, ctx.Err())
+			return fmt.Errorf("%s did not stop, stop it first: %w", o, ctx.Err())
 		}
 	}
 }

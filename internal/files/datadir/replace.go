@@ -83,7 +83,7 @@ func checkMovable(dir string) error {
 	return nil
 }
 
-var errReplacing = errors.New("another restore or rejoin is in progress, wait until it has ended")
+var errReplacing = errors.New("another restore or rejoin is in progress, wait for it to finish")
 
 func lockReplacing(dir string) (*os.File, error) {
 	f, err := os.Open(replacing(dir))

@@ -69,7 +69,7 @@ func checkUnused(dir string) error {
 }
 
 func notOurs(dir, path string) error {
-	return fmt.Errorf("%s was not made by skiff, which needs that name: move it away, or give skiff a directory of its own, such as %s; nothing was changed", path, filepath.Join(dir, "skiff"))
+	return fmt.Errorf("%s was not created by skiff, which needs that name: move it away, or give skiff a directory of its own, such as %s; nothing was changed", path, filepath.Join(dir, "skiff"))
 }
 
 // found returns what is in a directory before its first use and would later look like Skiff's.

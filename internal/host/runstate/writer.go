@@ -110,6 +110,6 @@ func (w *Writer) write() {
 	}
 	if err != nil && !w.failed {
 		w.failed = true
-		slog.Warn(fmt.Sprintf("cannot write %s, from which other commands learn how skiff is", stateFile(w.dir)), "err", err)
+		slog.Warn(fmt.Sprintf("cannot write %s, from which other commands read skiff's status", stateFile(w.dir)), "err", err)
 	}
 }

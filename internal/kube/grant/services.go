@@ -195,7 +195,7 @@ func Listener(number int32, balanced func(int32) bool) string {
 	case number < 1024:
 		return "ports below 1024 are for the programs of the nodes; for a load balancer that uses one while it is free, set spec.addresses"
 	case balanced(number):
-		return "a service of the type LoadBalancer has it"
+		return "a Service of type LoadBalancer has it"
 	}
 	return ""
 }

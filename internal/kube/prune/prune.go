@@ -102,7 +102,7 @@ func ownReason(live *unstructured.Unstructured, adopted string) string {
 	}
 	// A StatefulSet's controller may not have made it the owner of its claims yet.
 	if whenDeleted, _, _ := unstructured.NestedString(live.Object, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted"); whenDeleted == "Delete" && adopted == "" {
-		return "its claims would be deleted"
+		return "its PVCs would be deleted"
 	}
 	return adopted
 }

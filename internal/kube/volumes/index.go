@@ -13,7 +13,7 @@ const index = "skiff.volume"
 
 // NeverBound is the message in the status of a released volume that no claim of this cluster has had. It may come from a
 // backup or another cluster, together with its claim.
-const NeverBound = "The volume's claim has never been bound to it in this cluster."
+const NeverBound = "The volume's PVC has never been bound to it in this cluster."
 
 // AddIndex adds the index for OfClaim and Unclaimed to an informer of PersistentVolumes. It can be called
 // repeatedly.

@@ -35,7 +35,7 @@ func (r *records) Query(labels map[string]string) ([]releaser.Releaser, error) {
 		r.installed = record.Info.FirstDeployed
 		if digest := deleteHooksDigest(record); r.uninstalling && digest != "" && digest != want.DeleteHooks {
 			record.Hooks = nil
-			r.c.warnings.HandleWarningHeader(0, "", "hooks for the deletion are left out in revisions where they differ from those that Skiff has deployed last")
+			r.c.warnings.HandleWarningHeader(0, "", "hooks for the deletion are left out in revisions where they differ from those that Skiff last deployed")
 		}
 	}
 	return all, err

@@ -187,7 +187,7 @@ type reader struct {
 }
 
 func (r *reader) bad(key string, err error) {
-	r.errs = append(r.errs, fmt.Errorf("config map %s/%s: %s: %w", Namespace, Name, key, err))
+	r.errs = append(r.errs, fmt.Errorf("ConfigMap %s/%s: %s: %w", Namespace, Name, key, err))
 }
 
 func (r *reader) required(key string) string {

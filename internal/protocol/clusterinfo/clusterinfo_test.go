@@ -63,7 +63,7 @@ func TestWrong(t *testing.T) {
 		cm := good.DeepCopy()
 		cm.Data = maps.Clone(good.Data)
 		cm.Data[c.key] = c.value
-		if _, err := FromConfigMap(cm); err == nil || !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), "config map kube-system/skiff-cluster: ") {
+		if _, err := FromConfigMap(cm); err == nil || !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), "ConfigMap kube-system/skiff-cluster: ") {
 			t.Errorf("%s=%q: %v, want %s", c.key, c.value, err, c.want)
 		}
 	}

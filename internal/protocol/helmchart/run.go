@@ -88,7 +88,7 @@ func Run(ctx context.Context, kubectl string, request Request, api *os.File) (re
 		return result, Fail("OutOfMemory", "the chart needs more than the %d MiB of memory that Helm gets on this box: check its templates, or run Helm on another machine", request.Memory>>20)
 	case err != nil:
 		line, _, _ := bytes.Cut(stderr.data, []byte("\n"))
-		return result, Fail("Crashed", "Helm has ended unexpectedly (%v) %s", err, line)
+		return result, Fail("Crashed", "Helm exited unexpectedly (%v) %s", err, line)
 	}
 	if err := json.Unmarshal(stdout.data, &result); err != nil {
 		return result, fmt.Errorf("read the answer of Helm: %w", err)

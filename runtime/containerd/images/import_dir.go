@@ -103,7 +103,7 @@ func (d *DirImporter) Sync(ctx context.Context) error {
 		info, err := statArchive(path)
 		if err != nil {
 			if skipped[e.Name()] = true; !d.skipped[e.Name()] {
-				d.Logger.Warn("a file in the images directory is not imported", "file", path, "reason", err)
+				d.Logger.Warn("a file in the images directory was not imported", "file", path, "reason", err)
 			}
 			continue
 		}
@@ -123,7 +123,7 @@ func (d *DirImporter) Sync(ctx context.Context) error {
 			now.Names = found.Names
 			d.Logger.Info("imported images", "file", path, "images", now.Names)
 			for _, warning := range found.Warnings {
-				d.Logger.Warn("some names will not find an imported image", "file", path, "reason", warning)
+				d.Logger.Warn("an imported image will not be found under some of its names", "file", path, "reason", warning)
 			}
 		}
 		seen[e.Name()] = now

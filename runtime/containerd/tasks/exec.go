@@ -57,7 +57,7 @@ func (c *container) Exec(_ context.Context, id string, opts runtime.ExecOpts) (r
 	case c.execs[id] != nil:
 		return nil, fmt.Errorf("process %s: %w", id, errdefs.ErrAlreadyExists)
 	case len(c.execs) >= fewExecs && int(c.runtime.execs.Load()) >= maxExecs():
-		return nil, fmt.Errorf("the container runs %d commands already, and the node more than %d; end some: %w", len(c.execs), maxExecs(), errdefs.ErrResourceExhausted)
+		return nil, fmt.Errorf("the container is already running %d commands, and the node more than %d; end some: %w", len(c.execs), maxExecs(), errdefs.ErrResourceExhausted)
 	case c.execs == nil:
 		c.execs = map[string]*execProcess{}
 	}

@@ -58,12 +58,12 @@ func lostNode(claim *corev1.PersistentVolumeClaim, v *corev1.PersistentVolume, s
 		}
 		for _, c := range n.Node.Status.Conditions {
 			if c.Type == corev1.NodeReady && c.Status != corev1.ConditionTrue {
-				return fmt.Sprintf(" (claim %q is on node %q, which is not ready)", claim.Name, n.Node.Name)
+				return fmt.Sprintf(" (PVC %q is on node %q, which is not ready)", claim.Name, n.Node.Name)
 			}
 		}
 		return ""
 	}
-	return fmt.Sprintf(" (claim %q is on node %q, which is not in the cluster)", claim.Name, host)
+	return fmt.Sprintf(" (PVC %q is on node %q, which is not in the cluster)", claim.Name, host)
 }
 
 // onlyHost returns the hostname that a selector requires, or "" if it is not that simple.

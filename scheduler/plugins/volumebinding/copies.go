@@ -63,7 +63,7 @@ func (o *original) isOn(node *corev1.Node) bool {
 }
 
 func (o *original) conflict() string {
-	return fmt.Sprintf("node(s) didn't have the volume of claim %q, which is to be copied", o.claim)
+	return fmt.Sprintf("node(s) didn't have the volume of the source PVC %q", o.claim)
 }
 
 // copies reports whether one of the pod's claims is a copy of the claim that an event is about.

@@ -87,7 +87,7 @@ func TestValidate(t *testing.T) {
 		{"a forged condition", "services/status", `spec: {}`, `status: {conditions: [{type: skiff.io/PoolAddresses}]}`, "only Skiff's load balancer"},
 		{"a removed condition", "services/status", `status: {conditions: [{type: skiff.io/NodeAddresses}]}`, `spec: {}`, "only Skiff's load balancer"},
 		{"another condition", "services/status", `spec: {}`, `status: {conditions: [{type: Ready}]}`, ""},
-		{"the API's selector", "services", `metadata: {namespace: default, name: kubernetes}`, `metadata: {namespace: default, name: kubernetes}, spec: {selector: {a: b}}`, "the service kubernetes"},
+		{"the API's selector", "services", `metadata: {namespace: default, name: kubernetes}`, `metadata: {namespace: default, name: kubernetes}, spec: {selector: {a: b}}`, "the kubernetes Service"},
 
 		{"a pod's address", "pods/status", `status: {}`, `status: {podIPs: [{ip: 10.42.0.7}]}`, "addresses of a pod"},
 		{"its host's", "pods/status", `status: {}`, `status: {hostIP: 192.0.2.9}`, "addresses of a pod"},
@@ -115,7 +115,7 @@ func TestValidate(t *testing.T) {
 		{"loopback", "endpointslices", "", endpoint("127.0.0.1"), foreign},
 		{"a label", "endpointslices", endpoint("192.0.2.1"), `metadata: {labels: {a: b}}, ` + endpoint("192.0.2.1"), ""},
 		{"another port of a node", "endpointslices", endpoint("192.0.2.1"), `ports: [{port: 22}], ` + endpoint("192.0.2.1"), foreign},
-		{"the API's slice", "endpointslices", "", `metadata: {namespace: default, labels: {kubernetes.io/service-name: kubernetes}}`, "the service kubernetes"},
+		{"the API's slice", "endpointslices", "", `metadata: {namespace: default, labels: {kubernetes.io/service-name: kubernetes}}`, "the kubernetes Service"},
 		{"a Gateway's slice", "endpointslices", "", `metadata: {labels: {endpointslice.kubernetes.io/managed-by: ingress.skiff.io}}`, "ports of Gateways"},
 		{"Endpoints", "endpoints", "", `subsets: [{addresses: [{ip: 10.42.0.5}], notReadyAddresses: [{ip: 10.42.0.7}]}]`, "10.42.0.7 is neither"},
 	} {

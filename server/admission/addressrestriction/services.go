@@ -21,7 +21,7 @@ import (
 // apiService is the name of the Service of the API servers, in the namespace default.
 const apiService = "kubernetes"
 
-var errAPIService = errors.New("only an administrator of the cluster can change where the service kubernetes leads")
+var errAPIService = errors.New("only an administrator of the cluster can change where the kubernetes Service points")
 
 func (p *Plugin) withholdAddresses(ctx context.Context, a *admission.Attributes, old, svc *corev1.Service) {
 	if granted, changed := grant.Status(old, svc.Status.LoadBalancer.Ingress); changed && !p.isClusterWide(ctx, a, "status") {

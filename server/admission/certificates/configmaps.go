@@ -48,7 +48,7 @@ func (c ConfigMapRestriction) Validate(ctx context.Context, a *admission.Attribu
 	name := a.ObjectName()
 	for _, g := range guarded {
 		if strings.HasPrefix(name, g.prefix) && !mayFor(ctx, c.Authorizer, a.User, g.verb, g.signer) {
-			return a.Forbidden(fmt.Errorf("this config map identifies %s: writing it requires permission to %s for signerName %q", g.identifies, g.verb, g.signer))
+			return a.Forbidden(fmt.Errorf("this ConfigMap identifies %s: writing it requires permission to %s for signerName %q", g.identifies, g.verb, g.signer))
 		}
 	}
 	return nil

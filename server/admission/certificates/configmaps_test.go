@@ -15,8 +15,8 @@ import (
 // TestRecords writes config maps as a user without further permissions, and as one who may approve
 // certificates of nodes.
 func TestRecords(t *testing.T) {
-	const approve = `this config map identifies nodes: writing it requires permission to approve for signerName "kubernetes.io/kube-apiserver-client-kubelet"`
-	const sign = `this config map identifies nodes: writing it requires permission to sign for signerName "kubernetes.io/kube-apiserver-client"`
+	const approve = `this ConfigMap identifies nodes: writing it requires permission to approve for signerName "kubernetes.io/kube-apiserver-client-kubelet"`
+	const sign = `this ConfigMap identifies nodes: writing it requires permission to sign for signerName "kubernetes.io/kube-apiserver-client"`
 	nothing, approver := allow("", ""), allow("approve", "kubernetes.io/kube-apiserver-client-kubelet")
 	for _, tc := range []struct {
 		namespace, name string

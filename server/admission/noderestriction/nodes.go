@@ -100,7 +100,7 @@ func (p *Plugin) hostname(w write, node, old *corev1.Node) error {
 		return nil
 	}
 	if name != w.node {
-		return w.refuse("node %q is not allowed to have another name than its own as the label %s", w.node, corev1.LabelHostname)
+		return w.refuse("node %q is not allowed to use a name other than its own in the label %s", w.node, corev1.LabelHostname)
 	}
 	other, err := p.other(w.node, func(n *corev1.Node) bool { return n.Labels[corev1.LabelHostname] == name })
 	if err == nil && other != "" {

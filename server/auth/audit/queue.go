@@ -143,7 +143,7 @@ func (q *queue) flush(ctx context.Context) error {
 // recover logs that writing works again, and resets the counts.
 func (q *queue) recover() {
 	if q.failing > 0 || q.dropped > 0 {
-		slog.Info("writing audit events works again", "backend", q.name, "lost", q.dropped)
+		slog.Info("audit events are being written again", "backend", q.name, "lost", q.dropped)
 	}
 	q.failing, q.dropped = 0, 0
 }

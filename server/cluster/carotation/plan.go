@@ -63,7 +63,7 @@ type plan struct {
 }
 
 // errOtherSecret means that this server cannot decrypt the plan.
-var errOtherSecret = errors.New("it is encrypted with another secret than this server's")
+var errOtherSecret = errors.New("it is encrypted with a different secret than this server's")
 
 // readPlan returns the plan, one with generation 0 if there is none.
 func (m *Manager) readPlan(ctx context.Context, opts store.ReadOptions) (*plan, error) {

@@ -28,7 +28,7 @@ func (m *Manager) ReplaceAll(ctx context.Context) error {
 	servers := slices.Sorted(maps.Keys(members))
 	for _, server := range servers {
 		if !members[server] {
-			return refuse("server %s does not answer: start it or, if it was stolen or is gone for good, add --remove %s", server, server)
+			return refuse("server %s is not responding: start it or, if it was stolen or is gone for good, add --remove %s", server, server)
 		}
 		if !all[server].Replaces {
 			return refuse("server %s cannot replace its keys, probably because it runs an earlier version: upgrade it first", server)

@@ -43,7 +43,7 @@ func TestReplaceAll(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for answers, why := range map[bool]string{false: "server stolen does not answer", true: "server stolen cannot replace its keys"} {
+	for answers, why := range map[bool]string{false: "server stolen is not responding", true: "server stolen cannot replace its keys"} {
 		f.members["stolen"] = answers
 		if err := one.ReplaceAll(ctx); !errors.Is(err, ErrNotNow) || !strings.Contains(err.Error(), why) {
 			t.Fatalf("got %v, want %s", err, why)

@@ -40,10 +40,10 @@ func (m *Manager) Rotate(ctx context.Context) error {
 		return err
 	}
 	if p.Phase.IsReplacing() {
-		return refuse("all keys are being replaced since %s: run `skiff certificate replace-all` to see why that is not finished", p.Since.Format(time.RFC3339))
+		return refuse("the replacement of all keys has been in progress since %s: run `skiff certificate replace-all` to see why that is not finished", p.Since.Format(time.RFC3339))
 	}
 	if p.Phase == Trusting || p.Phase == Signing {
-		return refuse("a CA rotation is in progress since %s: finish it first", p.Since.Format(time.RFC3339))
+		return refuse("a CA rotation has been in progress since %s: finish it first", p.Since.Format(time.RFC3339))
 	}
 	all, err := m.records(ctx)
 	if err != nil {

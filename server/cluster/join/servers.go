@@ -115,7 +115,7 @@ func ServerJoinHandler(g ServerJoinConfig) http.Handler {
 		}
 		if !a.Preview {
 			id, _, _ := strings.Cut(a.Token, ".")
-			slog.Info("a server joins the cluster", "name", a.Name, "from", r.RemoteAddr, "token", id)
+			slog.Info("a server is joining the cluster", "name", a.Name, "from", r.RemoteAddr, "token", id)
 		}
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(m) // the client may have disconnected

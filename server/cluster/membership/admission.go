@@ -101,7 +101,7 @@ func (a Admission) checkRejoin(name string, servers []Member) error {
 		return join.JoinRefused("--server names %s itself: name another server of the cluster", name)
 	}
 	if !hasMajorityWithout(servers, name) {
-		return join.JoinRefused("without %s, the servers that answer are not a majority: start the others, or add one first", name)
+		return join.JoinRefused("without %s, the reachable servers are not a quorum: start the others, or add one first", name)
 	}
 	return nil
 }

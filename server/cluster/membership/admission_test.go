@@ -52,7 +52,7 @@ func TestCheckName(t *testing.T) {
 		"a server before it stops":        {"pqr", request{Name: "q", Rejoin: true, Preview: true}, ""},
 		"a server that has stopped":       {"pr", request{Name: "q", Rejoin: true}, ""},
 		"a server whose name was taken":   {"pqr", request{Name: "q", Rejoin: true}, "taken by the server"},
-		"a server that the majority need": {"pq", request{Name: "q", Rejoin: true, Preview: true}, "not a majority"},
+		"a server that the majority need": {"pq", request{Name: "q", Rejoin: true, Preview: true}, "not a quorum"},
 		"the server itself":               {"pqr", request{Name: "p", Rejoin: true, Preview: true}, "p itself"},
 	} {
 		var servers fixedServers

@@ -94,7 +94,7 @@ func (l *Leaver) Demote(ctx context.Context, prepare func() (nodeKey []byte, err
 	if !l.running && l.self.Voter && !hasMajorityWithout(append(l.others, l.self), l.self.ID) {
 		stop, err := l.vote()
 		if err != nil {
-			return Removal{}, fmt.Errorf("the other servers need this one's vote: %w", err)
+			return Removal{}, fmt.Errorf("the other servers need this one for quorum: %w", err)
 		}
 		defer stop() // after it has left, the store is not needed any more
 		l.running = true
@@ -128,7 +128,7 @@ func (l *Leaver) awaitLeader(ctx context.Context) error {
 			}
 		}
 		if !chans.Sleep(ctx, retryInterval) {
-			return fmt.Errorf("the servers elect no leader: %w", ctx.Err())
+			return fmt.Errorf("the servers cannot elect a leader: %w", ctx.Err())
 		}
 	}
 }

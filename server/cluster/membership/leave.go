@@ -131,7 +131,7 @@ func (l *Leaver) known(ctx context.Context) ([]Member, error) {
 	}
 	list, err := l.ask(ctx, at.String())
 	if err != nil {
-		return nil, fmt.Errorf("the server runs but does not answer, stop it and try again: %w", err)
+		return nil, fmt.Errorf("the server is running but is not responding, stop it and try again: %w", err)
 	}
 	return list, nil
 }

@@ -66,7 +66,7 @@ func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result,
 		"requestheader-extra-headers-prefix": `["X-Remote-Extra-"]`,
 	})
 	if err != nil {
-		return reconcile.Result{}, fmt.Errorf("publish config map %s: %w", key, err)
+		return reconcile.Result{}, fmt.Errorf("publish ConfigMap %s: %w", key, err)
 	}
 	return reconcile.Result{}, nil
 }

@@ -61,7 +61,7 @@ type reconciler struct {
 // Reconcile implements reconcile.Reconciler.
 func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result, error) {
 	if err := r.publish(ctx, r.Info().ConfigMap()); err != nil {
-		return reconcile.Result{}, fmt.Errorf("publish config map %s: %w", key, err)
+		return reconcile.Result{}, fmt.Errorf("publish ConfigMap %s: %w", key, err)
 	}
 	return reconcile.Result{}, nil
 }

@@ -113,7 +113,7 @@ func (k *keyReconciler) Reconcile(ctx context.Context, name string) (reconcile.R
 	case err == nil:
 		// Only the holder of the recorded key can have recreated the Node.
 		if err := k.records.setNodeUID(ctx, record, node.UID); err != nil {
-			return reconcile.Result{}, fmt.Errorf("set the node UID in config map %s/%s: %w", Namespace, record.Name, err)
+			return reconcile.Result{}, fmt.Errorf("set the node UID in ConfigMap %s/%s: %w", Namespace, record.Name, err)
 		}
 	case !apierrors.IsNotFound(err):
 		return reconcile.Result{}, err

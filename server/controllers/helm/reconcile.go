@@ -96,7 +96,7 @@ func (r *reconciler) deploy(ctx context.Context, chart *helmchart.Chart) (time.D
 		return wait, err
 	}
 	if known != nil && known.Namespace != release.Namespace {
-		r.event(chart, corev1.EventTypeWarning, "ReleaseLeft", fmt.Sprintf("The earlier release in the namespace %s is still installed; `helm uninstall` removes it, and deletes the volume claims in its templates", known.Namespace))
+		r.event(chart, corev1.EventTypeWarning, "ReleaseLeft", fmt.Sprintf("The earlier release in the namespace %s is still installed; `helm uninstall` removes it, and deletes the PVCs in its templates", known.Namespace))
 	}
 	return 0, r.reportDeployed(ctx, chart, result.Revision)
 }
@@ -153,7 +153,7 @@ func (r *reconciler) remove(ctx context.Context, chart *helmchart.Chart) (time.D
 func (r *reconciler) run(ctx context.Context, chart *helmchart.Chart, release *helmchart.Release, request helmchart.Request) (helmchart.Result, time.Duration, error) {
 	limit := 3 * release.Timeout // hooks before and after, and the rest
 	limited, cancel := context.WithTimeoutCause(ctx, limit,
-		helmchart.Fail("TimedOut", "Helm has not finished within %v: check the chart's hooks and templates, or raise spec.timeout", limit))
+		helmchart.Fail("TimedOut", "Helm did not finish within %v: check the chart's hooks and templates, or raise spec.timeout", limit))
 	defer cancel()
 	result, err := r.Helm.Run(limited, chart, request)
 	for _, warning := range result.Warnings {

@@ -146,7 +146,7 @@ func (r *reconciler) nodeWarnings(out *translate.Output, nodes []*corev1.Node, e
 		for _, n := range nodes {
 			for _, port := range ports {
 				if !listensOn(n, port) {
-					warnings = append(warnings, translate.Warning{Object: o, Reason: "PortUnavailable", Message: fmt.Sprintf("The proxy on the node %s does not listen on the port %d: another program uses it, or the proxy keeps failing, as the node's events would say", n.Name, port)})
+					warnings = append(warnings, translate.Warning{Object: o, Reason: "PortUnavailable", Message: fmt.Sprintf("The proxy on node %s is not listening on port %d: another program uses it, or the proxy keeps failing, see the node's events", n.Name, port)})
 				}
 			}
 		}

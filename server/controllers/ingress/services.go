@@ -155,7 +155,7 @@ func balancerEndpoint(g *translate.Gateway, svc *corev1.Service, err error, noNo
 	e := endpoint{addresses: balancerAddresses(svc), problem: noNodes}
 	see := fmt.Sprintf("; see the events of the service %s", svc.Name)
 	if i := slices.IndexFunc(g.Addresses, func(a netip.Addr) bool { return !slices.Contains(e.addresses, a.String()) }); i >= 0 {
-		e.problem = &translate.Problem{Reason: string(gatewayv1.GatewayReasonAddressNotUsable), Message: "The load balancer has not got the address " + g.Addresses[i].String() + see}
+		e.problem = &translate.Problem{Reason: string(gatewayv1.GatewayReasonAddressNotUsable), Message: "The load balancer was not assigned the address " + g.Addresses[i].String() + see}
 	} else if len(e.addresses) == 0 && noNodes == nil {
 		e.problem = &translate.Problem{Reason: string(gatewayv1.GatewayReasonAddressNotAssigned), Message: "The load balancer has no address" + see}
 	}

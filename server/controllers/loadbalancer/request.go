@@ -52,7 +52,7 @@ func requestOf(svc *corev1.Service, pools Pools) (r request, err error) {
 	r = request{pool: annotation(svc, poolAnnotations), sharingKey: annotation(svc, sharingAnnotations)}
 	for _, key := range slices.Sorted(maps.Keys(svc.Annotations)) {
 		if known := []string{poolAnnotations[0], addressAnnotations[0], sharingAnnotations[0]}; strings.HasPrefix(key, "skiff.io/load-balancer") && !slices.Contains(known, key) {
-			return request{}, fmt.Errorf("the annotation %.100s is none of %s", key, strings.Join(known, ", "))
+			return request{}, fmt.Errorf("the annotation %.100s is not one of %s", key, strings.Join(known, ", "))
 		}
 	}
 	if r.pool != "" && r.pool != nodesPool && !pools.has(r.pool) {

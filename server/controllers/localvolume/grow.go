@@ -45,7 +45,7 @@ func (r *reconciler) grow(ctx context.Context, claim *corev1.PersistentVolumeCla
 	claim = claim.DeepCopy()
 	claim.Status.Capacity = corev1.ResourceList{corev1.ResourceStorage: want}
 	if _, err := r.client.CoreV1().PersistentVolumeClaims(claim.Namespace).UpdateStatus(ctx, claim, metav1.UpdateOptions{}); err != nil {
-		return fmt.Errorf("update the size of claim %s: %w", reconcile.Key(claim), err)
+		return fmt.Errorf("update the size of PVC %s: %w", reconcile.Key(claim), err)
 	}
 	r.events.Eventf(volumeapi.ClaimRef(claim), corev1.EventTypeNormal, "VolumeResizeSuccessful", "Resize volume succeeded")
 	return nil

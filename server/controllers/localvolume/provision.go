@@ -81,7 +81,7 @@ func (r *reconciler) provision(ctx context.Context, claim *corev1.PersistentVolu
 		return reconcile.Result{}, nil // the scheduler has not selected a node yet
 	}
 	if _, err := r.client.CoreV1().PersistentVolumes().Create(ctx, pv, metav1.CreateOptions{}); err != nil && !apierrors.IsAlreadyExists(err) {
-		return reconcile.Result{}, fmt.Errorf("create the volume of claim %s: %w", reconcile.Key(claim), err)
+		return reconcile.Result{}, fmt.Errorf("create the volume of PVC %s: %w", reconcile.Key(claim), err)
 	}
 	r.events.Eventf(volumeapi.ClaimRef(claim), corev1.EventTypeNormal, "ProvisioningSucceeded", "Successfully provisioned volume %s", name)
 	return reconcile.Result{}, nil
@@ -169,14 +169,14 @@ func (r *reconciler) source(claim *corev1.PersistentVolumeClaim, node *corev1.No
 		return "", nil
 	}
 	if source.Kind != "PersistentVolumeClaim" || ptr.Deref(source.APIGroup, "") != "" || ptr.Deref(source.Namespace, claim.Namespace) != claim.Namespace {
-		return "", hopelessError{fmt.Errorf("a local volume can only be copied from a claim in the same namespace, not from a %s", source.Kind)}
+		return "", hopelessError{fmt.Errorf("a local volume can only be copied from a PVC in the same namespace, not from a %s", source.Kind)}
 	}
 	from, err := r.claims.PersistentVolumeClaims(claim.Namespace).Get(source.Name)
 	if err != nil {
-		return "", fmt.Errorf("read the claim to copy: %w", err)
+		return "", fmt.Errorf("read the source PVC: %w", err)
 	}
 	if from.Spec.VolumeName == "" {
-		return "", fmt.Errorf("claim %s, which is to be copied, has no volume yet", from.Name)
+		return "", fmt.Errorf("the source PVC %s has no volume yet", from.Name)
 	}
 	pv, err := r.volumes.Get(from.Spec.VolumeName)
 	if err != nil {
@@ -184,9 +184,9 @@ func (r *reconciler) source(claim *corev1.PersistentVolumeClaim, node *corev1.No
 	}
 	switch {
 	case !volumeapi.IsLocal(pv) || pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID != from.UID:
-		return "", hopelessError{fmt.Errorf("claim %s has no local volume, which could be copied", from.Name)}
+		return "", hopelessError{fmt.Errorf("PVC %s has no local volume to copy", from.Name)}
 	case pv.Spec.Capacity.Storage().Cmp(*claim.Spec.Resources.Requests.Storage()) > 0:
-		return "", hopelessError{fmt.Errorf("the volume must have at least the size of its source, %s", pv.Spec.Capacity.Storage())}
+		return "", hopelessError{fmt.Errorf("the volume must be at least as large as its source, %s", pv.Spec.Capacity.Storage())}
 	case volume.CheckNodeAffinity(pv, node.Labels) != nil:
 		return "", volumeapi.Errorf(volumeapi.StatusRefused, "the volume to copy is on node %s, not on %s", volumeapi.HostnameOf(pv), node.Name)
 	}

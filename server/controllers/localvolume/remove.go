@@ -109,7 +109,7 @@ func wasBound(v *corev1.PersistentVolume) bool {
 func (r *reconciler) reserve(ctx context.Context, v *corev1.PersistentVolume) error {
 	v.Spec.ClaimRef.UID, v.Spec.ClaimRef.ResourceVersion = "", ""
 	if _, err := r.client.CoreV1().PersistentVolumes().Update(ctx, v, metav1.UpdateOptions{}); err != nil {
-		return fmt.Errorf("keep volume %s for its claim: %w", v.Name, err)
+		return fmt.Errorf("keep volume %s for its PVC: %w", v.Name, err)
 	}
 	return nil
 }

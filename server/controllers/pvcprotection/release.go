@@ -34,7 +34,7 @@ func (r *reconciler) release(ctx context.Context, namespace string) error {
 	// A pod that was just scheduled may be missing in the cache.
 	live, err := r.client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return fmt.Errorf("list the pods that may use deleted claims: %w", err)
+		return fmt.Errorf("list the pods that may use deleted PVCs: %w", err)
 	}
 	var errs []error
 	for _, c := range deleted {

@@ -171,7 +171,7 @@ func (s *step) judgeSilent(m *member) (Phase, string) {
 			return Failed, n.Message
 		}
 	}
-	return Blocked, "it does not answer: " + m.err.Error()
+	return Blocked, "it is not responding: " + m.err.Error()
 }
 
 func (s *step) isPrepared(m *member) bool {
@@ -217,9 +217,9 @@ func (s *step) needed(m *member) string {
 	case len(others) >= 2 && (!m.Voter || voting > voters/2) && (serving > 0 || onlyAPI):
 		return ""
 	case len(down) == 0:
-		return "too few of the other servers vote yet; see `skiff node list`"
+		return "too few of the other servers are voters yet; see `skiff node list`"
 	}
-	return fmt.Sprintf("the cluster would stop without it, because %s is not Ready; start that, or remove it with `skiff node remove %s`", down[0], down[0].Name)
+	return fmt.Sprintf("the cluster would lose quorum without it, because %s is not Ready; start that, or remove it with `skiff node remove %s`", down[0], down[0].Name)
 }
 
 func count(b bool) int {

@@ -137,7 +137,7 @@ func (s *step) obtain(ctx context.Context, a release.Archive) error {
 		return problem
 	}
 	if err := s.download(ctx, a, from); err != nil {
-		return fmt.Errorf("%w; the download has failed: %w", problem, err)
+		return fmt.Errorf("%w; the download failed: %w", problem, err)
 	}
 	return nil
 }

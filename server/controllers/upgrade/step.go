@@ -185,7 +185,7 @@ func (s *step) backUp(ctx context.Context) error {
 	}
 	location, err := s.Cluster.Backup(ctx)
 	if err != nil {
-		s.setBack(backupKey, fmt.Errorf("no server is stopped without a backup, which has failed; check --backup-to and its free space: %w", err))
+		s.setBack(backupKey, fmt.Errorf("the backup failed, and no server is stopped without one; check --backup-to and its free space: %w", err))
 		return ctx.Err()
 	}
 	s.status.Backup = location

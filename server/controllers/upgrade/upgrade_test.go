@@ -81,7 +81,7 @@ func TestNodeDoesNotComeBack(t *testing.T) {
 	w.box("a").off = true
 	w.expect(Failed, "agent a has not become Ready with either version", "backup s1 a")
 	w.change(func(s *Spec) { s.Attempt++ })
-	w.expect(Blocked, "agent a: it does not answer", "b")
+	w.expect(Blocked, "agent a: it is not responding", "b")
 	w.box("a").off = false
 	w.expect(Complete, "", "")
 }
@@ -92,13 +92,13 @@ func TestQuorum(t *testing.T) {
 		w.giveLeaderArchive()
 		last := w.boxes[len(w.boxes)-2]
 		last.off = true
-		w.expect(Blocked, "the cluster would stop without it, because server "+last.Name+" is not Ready", "")
+		w.expect(Blocked, "the cluster would lose quorum without it, because server "+last.Name+" is not Ready", "")
 		last.off, last.Behind = false, 100000
-		w.expect(Blocked, "the cluster would stop without it", "")
+		w.expect(Blocked, "the cluster would lose quorum without it", "")
 	}
 	w := newWorld(t, "s1 s2 s3 s4 s5 a")
 	w.box("s2").off = true
-	w.expect(Blocked, "server s2: it does not answer", "backup s3 s4 s5 s1")
+	w.expect(Blocked, "server s2: it is not responding", "backup s3 s4 s5 s1")
 	w.box("s2").off = false
 	w.expect(Complete, "", "s2 a")
 
@@ -141,7 +141,7 @@ func TestNothingChanges(t *testing.T) {
 		{Failed, "time zone", func(w *world) { w.object.Spec.Window = &Window{TimeZone: "Mars"} }},
 		{Blocked, "server s1: use the package manager", func(w *world) { w.box("s1").state.Obstacle = "use the\npackage manager" }},
 		{Blocked, "run `skiff upgrade skiff-amd64.tar.gz` on a server", func(w *world) { w.shared = nil }},
-		{Blocked, "no server is stopped without a backup", func(w *world) { w.backupErr = errors.New("no space") }},
+		{Blocked, "the backup failed, and no server is stopped without one", func(w *world) { w.backupErr = errors.New("no space") }},
 	} {
 		w := newWorld(t, "s1 s2 s3 a")
 		tt.set(w)
@@ -156,8 +156,8 @@ func TestAgentsThatCannot(t *testing.T) {
 	w.box("b").state.Obstacle = strings.Repeat("\x1b[2J", 2000)
 	w.box("c").state.Arch = "../.."
 	w.object.Spec.AgentSelector = "name!=e"
-	w.expect(Blocked, "agent a: it does not answer", "backup s2 s1 d")
-	for i, why := range []string{"does not answer", "no server has the archive of v0.4.0 for arm", "?[2J", "no releases for the architecture"} {
+	w.expect(Blocked, "agent a: it is not responding", "backup s2 s1 d")
+	for i, why := range []string{"is not responding", "no server has the archive of v0.4.0 for arm", "?[2J", "no releases for the architecture"} {
 		if n := w.object.Status.Nodes[i]; !strings.Contains(n.Message, why) || len(n.Message) > maxMessage {
 			t.Errorf("%+v, want %q", n, why)
 		}

@@ -23,7 +23,7 @@ const (
 )
 
 // ErrChanged means that the content is not that of the version any more.
-var ErrChanged = errors.New("the file has changed while it was read")
+var ErrChanged = errors.New("the file changed while it was being read")
 
 // upload names the chunks that a server is writing, so that they can be deleted if it is interrupted.
 type upload struct {

@@ -71,7 +71,7 @@ func (p *pass) handleGone(ctx context.Context, name string) error {
 	case moved && (intact || isManifest(name)) && p.files.Get(to).Sum == was.Sum:
 	case was.Missing || !intact || p.scan.emptied(name):
 		if !was.Missing {
-			p.cfg.Logger.Warn("the folder of a file is empty, missing or another one, so the file stays in the cluster; `skiff manifest remove` removes it", "file", name)
+			p.cfg.Logger.Warn("the folder of a file is empty, missing or replaced, so the file stays in the cluster; `skiff manifest remove` removes it", "file", name)
 		}
 		p.memory.Files[name] = seen{Sum: was.Sum, Missing: true}
 		return p.cfg.Set.SetCopy(ctx, file, server, fileset.Missing)

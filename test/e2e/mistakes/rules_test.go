@@ -81,7 +81,7 @@ func (c *cluster) compareEditions() error {
 }
 
 // superseded is in all that a server says after it has met the half of its cluster that goes on.
-const superseded = "takes no writes"
+const superseded = "refuses writes"
 
 // tryWrite writes through a server.
 func (c *cluster) tryWrite(b *box) error {

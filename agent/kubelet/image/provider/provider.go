@@ -65,7 +65,7 @@ func Load(path, binDir string) (*Providers, error) {
 	for _, c := range config.Providers {
 		err := check(c, binDir)
 		if err == nil && seen[c.Name] {
-			err = errors.New("this name exists twice")
+			err = errors.New("duplicate name")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: provider %q: %w", path, c.Name, err)
@@ -79,7 +79,7 @@ func Load(path, binDir string) (*Providers, error) {
 func check(c configv1.CredentialProvider, binDir string) error {
 	switch {
 	case c.Name == "" || c.Name == "." || c.Name == ".." || strings.ContainsAny(c.Name, "/ "):
-		return errors.New("the name is not that of a file")
+		return errors.New("the name is not a valid file name")
 	case c.APIVersion != providerv1.SchemeGroupVersion.String():
 		return fmt.Errorf("apiVersion is %q, expected %s", c.APIVersion, providerv1.SchemeGroupVersion)
 	case len(c.MatchImages) == 0:

@@ -95,7 +95,7 @@ func TestErrors(t *testing.T) {
 	for _, test := range []struct{ name, old, new, script, want string }{
 		{"unknown field", "args:", "arg:", script, "arg"},
 		{"other kind", "CredentialProviderConfig", "KubeletConfiguration", script, "kind CredentialProviderConfig"},
-		{"path as a name", "name: cloud", "name: ../cloud", script, "not that of a file"},
+		{"path as a name", "name: cloud", "name: ../cloud", script, "not a valid file name"},
 		{"missing program", "name: cloud", "name: sun", script, "no such file"},
 		{"tokens", "args: [get]", "tokenAttributes: {serviceAccountTokenAudience: a, cacheType: Token, requireServiceAccount: true}", script, "tokenAttributes is not supported"},
 		{"failing program", "", "", "#!/bin/sh\necho no network >&2; exit 3\n", "credential provider cloud: exit status 3: no network"},

@@ -89,7 +89,7 @@ func (p *Plugin) expand(ctx context.Context, q *request) error {
 			}
 		})
 		if err != nil {
-			return fmt.Errorf("the volume has grown, but its claim cannot be updated: %w", err)
+			return fmt.Errorf("the volume was expanded, but its PVC cannot be updated: %w", err)
 		}
 	}
 	q.record.Size = size.String()

@@ -188,7 +188,7 @@ func (d *Driver) TearDown(ctx context.Context, dir string) error {
 		}
 	}
 	if !written {
-		d.cfg.Log.Warn("an iSCSI target does not answer, so changes to a volume are lost", "volume", filepath.Base(dir))
+		d.cfg.Log.Warn("an iSCSI target is not responding, so changes to a volume are lost", "volume", filepath.Base(dir))
 	}
 	if !sessionUsed {
 		if err := d.cfg.Sessions.Logout(ctx, r.Session); err != nil {

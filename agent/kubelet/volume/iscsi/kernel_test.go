@@ -138,7 +138,7 @@ func TestKernel(t *testing.T) {
 	n.start()
 	defer func() { n.initiator.Close() }()
 
-	for name, want := range map[string]string{"wrong": "refuses the user name or password", "impostor": "node.session.auth.password_in"} {
+	for name, want := range map[string]string{"wrong": "refused the user name or password", "impostor": "node.session.auth.password_in"} {
 		s := n.volume("a", secret(name))
 		if _, err := n.SetUp(t.Context(), s); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("secret %s: got error %v, want %s", name, err, want)

@@ -64,7 +64,7 @@ func (i *Issuer) reconcileACME(ctx context.Context, host string) (reconcile.Resu
 	if orderErr != nil {
 		i.Events.Eventf(&r.Object, corev1.EventTypeWarning, "CertificateFailed", "Cannot get a certificate for %s with ACME, and will try again: %v", host, orderErr)
 	} else {
-		i.Events.Eventf(&r.Object, corev1.EventTypeNormal, "CertificateIssued", "%s has got a certificate from %s", host, i.ACME.Server)
+		i.Events.Eventf(&r.Object, corev1.EventTypeNormal, "CertificateIssued", "%s received a certificate from %s", host, i.ACME.Server)
 	}
 	return i.at(i.nextOrder(secret)), nil
 }
@@ -125,14 +125,14 @@ func (i *Issuer) order(ctx context.Context, host string) (map[string][]byte, err
 	chains, err := (&acmez.Client{Client: client, ChallengeSolvers: solvers}).ObtainCertificateForSANs(ctx, account, key, []string{host})
 	if err != nil || len(chains) == 0 {
 		i.forgetAccount() // the CA may have lost it
-		return nil, cmp.Or(err, errors.New("the CA has sent no certificate"))
+		return nil, cmp.Or(err, errors.New("the CA sent no certificate"))
 	}
 	data, err := encodePair(chains[0].ChainPEM, key)
 	if err == nil {
 		_, err = tls.X509KeyPair(data[corev1.TLSCertKey], data[corev1.TLSPrivateKeyKey])
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the CA has sent an invalid certificate: %w", err)
+		return nil, fmt.Errorf("the CA sent an invalid certificate: %w", err)
 	}
 	return data, nil
 }

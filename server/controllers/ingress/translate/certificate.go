@@ -109,7 +109,7 @@ func (t *translator) use(c userCertificate) string {
 func (t *translator) automatic(o object, host string, public bool) []string {
 	r, known := t.out.Automatic[host]
 	if u := t.usageOf(o.GetNamespace()); !known && u.automatic == maxAutomatic {
-		t.warn(o, "LimitExceeded", "The host %s gets no certificate, because Skiff provides %d for this namespace already: use a wildcard, or a Secret", host, maxAutomatic)
+		t.warn(o, "LimitExceeded", "The host %s gets no certificate, because Skiff already provides %d for this namespace: use a wildcard, or a Secret", host, maxAutomatic)
 		return nil
 	} else if !known {
 		u.automatic++

@@ -42,7 +42,7 @@ func (t *translator) close(o object, why error) *ingressconfig.Error {
 	if why == nil {
 		return nil
 	}
-	t.warn(o, "Unprotected", "Requests get the status 503, because %v", why)
+	t.warn(o, "Unprotected", "Requests get status 503, because %v", why)
 	return errorOf(http.StatusServiceUnavailable, why)
 }
 
@@ -213,7 +213,7 @@ func (t *translator) closeHosts() {
 
 // unprotected returns the problem for the conditions of something that is closed.
 func unprotected(why error) *Problem {
-	return problem("Unprotected", "Requests get the status 503, because "+why.Error())
+	return problem("Unprotected", "Requests get status 503, because "+why.Error())
 }
 
 // literalPrefix returns a match for all paths that a pattern could stand for, in whichever syntax. It keeps the pattern's rank,

@@ -222,7 +222,7 @@ func TestAdvice(t *testing.T) {
 		annotations []string
 		want        string
 	}{
-		{[]string{n + "whitelist-source-range", "10.0.0.0/8 192.0.2.1"}, "with commas between them, like 10.0.0.0/8,192.0.2.1; to serve without it, also to everyone"},
+		{[]string{n + "whitelist-source-range", "10.0.0.0/8 192.0.2.1"}, "comma-separated list of addresses and CIDRs, like 10.0.0.0/8,192.0.2.1; to serve without it, also to everyone"},
 		{[]string{n + "whitelist-source-ranges", "10.0.0.0/8"}, "did you mean " + n + "whitelist-source-range?"},
 		{[]string{n + "Auth-Type", "basic"}, "did you mean " + n + "auth-type?"},
 		{[]string{"nginx.kubernetes.io/denylist-source-rnage", "10.0.0.0/8"}, "did you mean " + n + "denylist-source-range?"},

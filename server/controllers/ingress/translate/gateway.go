@@ -77,7 +77,7 @@ func (g *Gateway) checkSpec() *Problem {
 	for _, a := range spec.Addresses {
 		ip, err := netip.ParseAddr(a.Value)
 		if ptr.Deref(a.Type, gatewayv1.IPAddressType) != gatewayv1.IPAddressType || err != nil && a.Value != "" {
-			return problem(gatewayv1.GatewayReasonUnsupportedAddress, "Only addresses of the type IPAddress are supported")
+			return problem(gatewayv1.GatewayReasonUnsupportedAddress, "Only addresses of type IPAddress are supported")
 		}
 		if err == nil {
 			g.HasLoadBalancer, g.Addresses = true, append(g.Addresses, ip)
@@ -98,17 +98,17 @@ func (t *translator) bind(l *listener) *Problem {
 			return unavailable("The Gateways of the cluster have too many ports")
 		}
 	} else if slices.Contains(t.ReservedPorts, public) || public >= firstTargetPort && public <= lastTargetPort || public >= grant.FirstNodePort && public <= grant.LastNodePort {
-		return unavailable("The nodes need the port %d themselves", public)
+		return unavailable("Port %d is reserved for the nodes", public)
 	} else if _, open := t.out.Ports[l.port]; !open && !t.IsOpen(public) {
 		if why := grant.Listener(public, t.IsBalanced); why != "" {
-			return unavailable("The port %d of the nodes is not available: %s", public, why)
+			return unavailable("Port %d is not available on the nodes: %s", public, why)
 		}
 	}
 	want := ingressconfig.Port{Number: l.port, Public: uint16(public), TLS: l.isTLS(), StrictSNI: l.isTLS(), Exclusive: g.HasLoadBalancer}
 	if has, taken := t.out.Ports[l.port]; !taken {
 		t.out.Ports[l.port] = want
 	} else if has.TLS != want.TLS {
-		return unavailable("An Ingress or an older Gateway uses the port %d with another protocol", public)
+		return unavailable("An Ingress or an older Gateway uses port %d with a different protocol", public)
 	}
 	g.Ports[public] = l.port
 	return nil

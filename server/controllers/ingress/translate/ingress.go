@@ -283,7 +283,7 @@ func (i *ingress) claim(p hostPath, what string) bool {
 	if taken && p.host == "" && first.Namespace != i.GetNamespace() && len(i.spec.TLS) > 0 {
 		return true // for the hosts of its certificates, which the older one does not get
 	} else if taken {
-		i.warn(i.object, "PathConflict", "Ignoring %s, because the %s has it already", what, first)
+		i.warn(i.object, "PathConflict", "Ignoring %s, because the %s already has it", what, first)
 		return false
 	}
 	i.paths[p], i.claimed = i.source(), append(i.claimed, p)
@@ -310,7 +310,7 @@ func (i *ingress) backendOf(from *networkingv1.IngressBackend) ingressconfig.Bac
 		b, err = i.backend(i.GetNamespace(), s.Name, s.Port.Name, s.Port.Number)
 	}
 	if err != nil {
-		i.warn(i.object, "BackendNotFound", "Requests get the status 503, because %v", err)
+		i.warn(i.object, "BackendNotFound", "Requests get status 503, because %v", err)
 		return ingressconfig.Backend{Weight: 1, Error: errorOf(http.StatusServiceUnavailable, err)}
 	}
 	b.Error = i.close(i.object, i.checkBackend(b))

@@ -53,7 +53,7 @@ var routeKinds = map[gatewayv1.ProtocolType][]gatewayv1.Kind{
 func (t *translator) newListener(g *Gateway, spec *gatewayv1.Listener) *listener {
 	l := &listener{gateway: g, spec: spec, host: string(ptr.Deref(spec.Hostname, "")), selected: map[string]bool{}}
 	if routeKinds[spec.Protocol] == nil {
-		l.invalid = problem(gatewayv1.ListenerReasonUnsupportedProtocol, "Only HTTP, HTTPS and TLS are supported: use a service of the type LoadBalancer for other protocols")
+		l.invalid = problem(gatewayv1.ListenerReasonUnsupportedProtocol, "Only HTTP, HTTPS and TLS are supported: use a Service of type LoadBalancer for other protocols")
 	}
 	l.selectKinds()
 	l.closed = t.checkListener(l)
@@ -166,7 +166,7 @@ func (l *listener) findConflict() {
 			continue
 		}
 		if other.isTLS() != l.isTLS() {
-			l.conflicted, l.invalid = true, problem(gatewayv1.ListenerReasonProtocolConflict, fmt.Sprintf("The listener %s has the same port and another protocol", other.spec.Name))
+			l.conflicted, l.invalid = true, problem(gatewayv1.ListenerReasonProtocolConflict, fmt.Sprintf("The listener %s has the same port and a different protocol", other.spec.Name))
 		} else if other.host == l.host {
 			l.conflicted, l.invalid = true, problem(gatewayv1.ListenerReasonHostnameConflict, fmt.Sprintf("The listener %s has the same port and host name", other.spec.Name))
 		}

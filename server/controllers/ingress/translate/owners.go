@@ -202,7 +202,7 @@ func (t *translator) mayUse(o object, host string, namespaces ...string) bool {
 	move := "An administrator of the cluster can move it by adding " + host + "=" + namespaces[0] + " to the annotation " + HostOwnersAnnotation + " of the class"
 	switch obstacle, owner := refusal.obstacle, refusal.owner; {
 	case owner.Namespace == "":
-		t.warn(o, "LimitExceeded", "Ignoring the host %s, because the namespace has %d already", host, grant.MaxHosts)
+		t.warn(o, "LimitExceeded", "Ignoring the host %s, because the namespace already has %d", host, grant.MaxHosts)
 	case host == "":
 		t.warn(o, "HostConflict", "Ignoring the rules without a host, because the annotation %s of the class gives them to the namespace %s", HostOwnersAnnotation, owner.Namespace)
 	case !owner.Until.IsZero():

@@ -238,7 +238,7 @@ func (t *translator) eachBinding(r *Route, use func(*listener, ingressconfig.Bin
 			}
 		}
 		if wanted > 0 && granted == 0 {
-			p.rejected = problem("HostnameConflict", "Other objects have all host names of the route; its events say which")
+			p.rejected = problem("HostnameConflict", "All of the route's host names belong to other objects; its events say which")
 		}
 	}
 }
@@ -313,7 +313,7 @@ func (c *ruleContext) reject(rule *ingressconfig.Route, err error) {
 	if rule.Error == nil {
 		rule.Error = errorOf(http.StatusInternalServerError, err)
 		c.invalid = cmp.Or(c.invalid, problem(gatewayv1.RouteReasonUnsupportedValue, sentence(err)))
-		c.warn(c.route, "UnsupportedValue", "Requests get the status 500, because %v", err)
+		c.warn(c.route, "UnsupportedValue", "Requests get status 500, because %v", err)
 		c.invalidRules++
 	}
 }

@@ -45,7 +45,7 @@ func parseSnippet(text string) (directives [][]string, err error) {
 		}
 	}
 	if len(words) > 0 {
-		return directives, errors.New("lacks a semicolon at its end")
+		return directives, errors.New("does not end with a semicolon")
 	}
 	return directives, nil
 }

@@ -51,7 +51,7 @@ func parseProtocol(text string) (*ingressconfig.Protocol, error) {
 		"HTTP": ingressconfig.HTTP, "HTTPS": ingressconfig.HTTPS, "GRPC": ingressconfig.H2C, "GRPCS": ingressconfig.H2,
 	}[strings.ToUpper(text)]
 	if !ok {
-		return nil, errors.New("is none of HTTP, HTTPS, GRPC and GRPCS")
+		return nil, errors.New("is not one of HTTP, HTTPS, GRPC and GRPCS")
 	}
 	return &p, nil
 }
@@ -63,7 +63,7 @@ func parseRedirectStatus(text string) (int, error) {
 	return 0, errors.New("is not a status from 300 to 308")
 }
 
-var errVariables = errors.New("has variables of nginx, which are not supported")
+var errVariables = errors.New("has nginx variables, which are not supported")
 
 // parseRedirect accepts a URL. Of nginx's variables, it knows $request_uri directly after the host.
 func parseRedirect(text string) (*ingressconfig.Redirect, error) {
@@ -132,7 +132,7 @@ func parseList(text string) (values []string, err error) {
 	return values, err
 }
 
-var errRanges = errors.New("is not a list of addresses and CIDRs with commas between them, like 10.0.0.0/8,192.0.2.1")
+var errRanges = errors.New("is not a comma-separated list of addresses and CIDRs, like 10.0.0.0/8,192.0.2.1")
 
 // parseRanges accepts a list of CIDRs and addresses.
 func parseRanges(text string) (ranges []netip.Prefix, err error) {

@@ -76,7 +76,7 @@ describe("the dashboard", () => {
     await look("workloads");
     for (const [path, text] of Object.entries({
       network: "This service does not exist",
-      storage: "deleted with its claim",
+      storage: "deleted with its PVC",
       images: "skiff.test/box",
       nodes: "Ready",
       events: "Scheduled",
@@ -94,7 +94,7 @@ describe("the dashboard", () => {
   });
 
   it("says when another half of the cluster has superseded this one", async () => {
-    const why = "this server takes no writes: run skiff rejoin server";
+    const why = "this server refuses writes: run skiff rejoin server";
     await page.evaluate(`window.realFetch = fetch; window.fetch = async (...args) => {
       const r = await realFetch(...args);
       return new Response(r.body, { status: r.status, headers: [...r.headers, ["Skiff-Superseded", "${why}"]] });
@@ -177,7 +177,7 @@ describe("the dashboard", () => {
     kubectl('patch configmap settings -p {"data":{"color":"green"}}');
     await press("Apply");
     await see("nothing was applied");
-    await see("somebody else has also changed data.color");
+    await see("someone else also changed data.color");
     await look("conflict");
     await confirm("Apply");
     assert.equal(kubectl("get configmap settings -o jsonpath={.data}"), '{"color":"blue","size":"large"}');
@@ -201,7 +201,7 @@ describe("the dashboard", () => {
 
   it("says what is wrong, also in the dark and on a phone", async () => {
     await go("");
-    await see("The container main keeps stopping, with exit code 3.");
+    await see("The container main keeps exiting with code 3.");
     await page.getByRole("img", { name: /Memory over time, at most [1-9]/ }).waitFor();
     if (env.PICTURES) await page.waitForTimeout(30_000); // for the plots to fill
     await look("overview");

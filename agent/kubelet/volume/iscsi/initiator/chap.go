@@ -40,7 +40,7 @@ func (c *chap) answer(from []pair) ([]pair, error) {
 	id, idErr := strconv.ParseUint(find(from, "CHAP_I"), 0, 8)
 	challenge, err := decodeBinary(find(from, "CHAP_C"))
 	if err := errors.Join(idErr, err); err != nil {
-		return nil, fmt.Errorf("the target sends an invalid CHAP challenge: %w", err)
+		return nil, fmt.Errorf("the target sent an invalid CHAP challenge: %w", err)
 	}
 	answer := []pair{{"CHAP_N", c.User}, {"CHAP_R", encodeBinary(c.hash(byte(id), c.Password, challenge))}}
 	if c.TargetPassword == "" {
@@ -59,7 +59,7 @@ func (c *chap) verify(from []pair) error {
 	}
 	got, err := decodeBinary(find(from, "CHAP_R"))
 	if err != nil || find(from, "CHAP_N") != c.TargetUser || subtle.ConstantTimeCompare(got, c.hash(c.id, c.TargetPassword, c.challenge)) != 1 {
-		return errors.New("the target does not know node.session.auth.password_in, or has another name than node.session.auth.username_in")
+		return errors.New("the target does not know node.session.auth.password_in, or its name differs from node.session.auth.username_in")
 	}
 	return nil
 }

@@ -138,7 +138,7 @@ func (l *login) finish(ctx context.Context, stage, next byte, pairs []pair) ([]p
 			return all, nil
 		}
 	}
-	return nil, errors.New("the target does not finish the login")
+	return nil, errors.New("the target did not finish the login")
 }
 
 // apply applies a value from the target. It reports whether the target expects an answer, unless the
@@ -176,7 +176,7 @@ func (l *login) apply(p pair) (asks bool, err error) {
 func number(p pair) (int, error) {
 	n, err := strconv.ParseUint(p.value, 0, 24)
 	if err != nil || n < 512 {
-		return 0, fmt.Errorf("the target sends an invalid value: %s=%s", p.key, p.value)
+		return 0, fmt.Errorf("the target sent an invalid value: %s=%s", p.key, p.value)
 	}
 	return int(n), nil
 }
@@ -225,7 +225,7 @@ func dataLength(pdu []byte) int { return int(pdu[5])<<16 | int(pdu[6])<<8 | int(
 // check reads the header of an answer.
 func (l *login) check(reply []byte) error {
 	if len(reply) < headerLength || reply[0]&0x3f != loginAnswer || len(reply) < headerLength+dataLength(reply) {
-		return errors.New("the target sends an invalid answer")
+		return errors.New("the target sent an invalid answer")
 	}
 	l.handle = binary.BigEndian.Uint16(reply[14:])
 	l.statSN = binary.BigEndian.Uint32(reply[24:]) + 1
@@ -246,14 +246,14 @@ func (l *login) check(reply []byte) error {
 	}
 	text, ok := refusals[[2]byte{class, detail}]
 	if !ok {
-		text = fmt.Sprintf("the target refuses the login with status 0x%02x%02x", class, detail)
+		text = fmt.Sprintf("the target refused the login with status 0x%02x%02x", class, detail)
 	}
 	return errors.New(text)
 }
 
 // refusals explain the most frequent values of Status-Class and Status-Detail.
 var refusals = map[[2]byte]string{
-	{2, 1}: "the target refuses the user name or password (CHAP)",
+	{2, 1}: "the target refused the user name or password (CHAP)",
 	{2, 2}: "the target does not allow this initiator",
 	{2, 3}: "there is no such target",
 	{2, 4}: "the target was removed",

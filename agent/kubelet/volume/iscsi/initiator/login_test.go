@@ -105,7 +105,7 @@ func TestLogin(t *testing.T) {
 		"CHAP":                         {target: target{Credentials: box, algorithm: chapMD5}, with: box},
 		"CHAP with SHA-256":            {target: target{Credentials: box, algorithm: chapSHA256}, with: box},
 		"CHAP in both directions":      {target: target{Credentials: both, algorithm: chapMD5}, with: both},
-		"wrong password":               {target: target{Credentials: box, algorithm: chapMD5}, with: Credentials{User: "box", Password: "guess"}, err: "refuses the user name or password"},
+		"wrong password":               {target: target{Credentials: box, algorithm: chapMD5}, with: Credentials{User: "box", Password: "guess"}, err: "refused the user name or password"},
 		"impostor":                     {target: target{Credentials: box, algorithm: chapMD5}, with: both, err: "the target does not know"},
 		"unknown algorithm":            {target: target{algorithm: "6"}, with: box, err: "CHAP_A=6"},
 		"no such target":               {target: target{status: [2]byte{2, 3}}, err: "there is no such target"},

@@ -238,7 +238,7 @@ func (k *kernel) request(kind uint32, payload []byte, arguments ...any) ([]byte,
 		case <-k.closed:
 			return nil, errors.New("the connection to the kernel's iSCSI initiator is closed")
 		case <-timeout:
-			return nil, errors.New("the kernel's iSCSI initiator does not answer")
+			return nil, errors.New("the kernel's iSCSI initiator is not responding")
 		}
 	}
 }
@@ -321,6 +321,6 @@ func (k *kernel) exchange(ctx context.Context, session uint32, e *events, header
 	case <-e.failed:
 		return nil, errors.New("the target has closed the connection")
 	case <-ctx.Done():
-		return nil, fmt.Errorf("the target does not answer: %w", ctx.Err())
+		return nil, fmt.Errorf("the target is not responding: %w", ctx.Err())
 	}
 }

@@ -74,7 +74,7 @@ func (s *session) restore(ctx context.Context) {
 	for delay := minRetry; ; delay = min(2*delay, maxRetry) {
 		err := s.connect(ctx)
 		if err == nil {
-			log.Info("the connection to the iSCSI target works again")
+			log.Info("the connection to the iSCSI target is restored")
 			return
 		}
 		if ctx.Err() == nil && err.Error() != last {

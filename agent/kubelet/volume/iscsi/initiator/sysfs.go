@@ -108,7 +108,7 @@ func addDisk(ctx context.Context, session uint32, lun int) (string, error) {
 			return "", fmt.Errorf("the target has no disk with LUN %d, or does not allow this initiator to use it", lun)
 		}
 		if !chans.Sleep(ctx, delay) {
-			return "", fmt.Errorf("LUN %d of the target is no disk, or does not answer", lun)
+			return "", fmt.Errorf("LUN %d of the target is not a disk, or is not responding", lun)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func decode(data []byte) ([]pair, error) {
 		}
 		key, value, ok := strings.Cut(text, "=")
 		if !ok || len(pairs) == maxPairs {
-			return nil, errors.New("the target sends an invalid answer")
+			return nil, errors.New("the target sent an invalid answer")
 		}
 		pairs = append(pairs, pair{key, value})
 	}
