@@ -3,18 +3,19 @@
 # A source archive has no git history; `make source` writes its version into this file.
 -include source.mk
 
-# Releases are named by their tag, other builds by their commit.
-VERSION    ?= $(or $(shell git describe --tags --match 'v*' --dirty 2>/dev/null),v0.1.0-dev$(addprefix +g,$(shell git describe --always --dirty 2>/dev/null)))
-COMMIT     ?= $(shell git rev-parse HEAD 2>/dev/null)
-DATE       ?= $(shell TZ=UTC0 git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd 2>/dev/null)
+# Releases are named by their tag, other builds by their commit. A repository around the sources is not Skiff's.
+GIT        := $(if $(wildcard .git),git,false)
+VERSION    ?= $(or $(shell $(GIT) describe --tags --match 'v*' --dirty 2>/dev/null),v0.1.0-dev$(addprefix +g,$(shell $(GIT) describe --always --dirty 2>/dev/null)))
+COMMIT     ?= $(shell $(GIT) rev-parse HEAD 2>/dev/null)
+DATE       ?= $(shell TZ=UTC0 $(GIT) log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd 2>/dev/null)
 
 # The address of the code in memory: one page after a multiple of 64 KiB that is not a
 # multiple of 2 MiB. docs/internals/adr/0009-memory-of-the-start.md says why.
 TEXT       := 0x411000
 # As long as a release key, so that tests of upgrades can write theirs into a copy of the executable.
 NO_KEY     := --------------------------------------------------------
-LDFLAGS    := -s -w -funcalign 8 -T $(TEXT) -X skiff/internal/version.Skiff=$(VERSION) -X skiff/internal/version.Commit=$(COMMIT) -X skiff/internal/version.Date=$(DATE) -X skiff/internal/version.ReleaseKey=$(or $(RELEASE_PUBLIC_KEY),$(NO_KEY)) -X skiff/internal/release.URL=$(RELEASES_URL)
-GOBUILD    := scripts/overlay go build -ldflags '$(LDFLAGS)'
+LINK       := -s -w -funcalign 8 -T $(TEXT) -X skiff/internal/version.Skiff=$(VERSION) -X skiff/internal/version.Commit=$(COMMIT) -X skiff/internal/version.Date=$(DATE) -X skiff/internal/version.ReleaseKey=$(or $(RELEASE_PUBLIC_KEY),$(NO_KEY)) -X skiff/internal/release.URL=$(RELEASES_URL)
+GOBUILD    := scripts/overlay go build -ldflags '$(LINK) $(GO_LDFLAGS)'
 DIST_ARCHS := amd64 arm64 arm riscv64
 
 # These tags exclude parts of libraries; docs/internals/adr/0006-linked-code.md says why.
@@ -22,8 +23,8 @@ TAGS       := grpcnotrace,hashicorpmetrics,netgo,no_rdt,nri_no_wasm,urfave_cli_n
 
 # Building, linting and testing use the same flags, so that they share the build cache.
 # The executable is stripped, so DWARF is not generated, which makes compiling 14 % faster.
-export GOFLAGS     := -trimpath -buildvcs=false -gcflags=all=-dwarf=false -tags=$(TAGS) $(GOFLAGS)
-export CGO_ENABLED := 0
+override export GOFLAGS     := -trimpath -buildvcs=false -gcflags=all=-dwarf=false -tags=$(TAGS) $(GOFLAGS)
+override export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 
@@ -276,11 +277,15 @@ dist: ## cross-build dist/skiff-ARCH for amd64, arm64, arm (v7) and riscv64, and
 source: deps ## pack the last commit with all that it needs into dist/skiff-source.tar.gz, which builds without a network
 	@scripts/source '$(VERSION)' '$(COMMIT)' '$(DATE)' dist/skiff-source.tar.gz
 
+.PHONY: source-check
+source-check: root source ## build that archive as a packager does, and run pods with the system's runc; needs root
+	@scripts/source-check
+
 .PHONY: release
 release: bin/gate ## make all files of a release in dist/, signed with RELEASE_KEY=FILE, once make gate has passed; without a key, TRIAL=yes does not wait for that
 	@$(if $(RELEASE_KEY),,$(if $(TRIAL),true ||)) bin/gate -check || { echo "there is no release without the gate; make release TRIAL=yes makes one to try, with a throw-away key" >&2; exit 1; }
 	go build -C scripts/release -o $(CURDIR)/bin/release .
-	@bin/release -version '$(VERSION)' -date '$(DATE)' -archs '$(DIST_ARCHS)' -url '$(RELEASES_URL)' -key '$(RELEASE_KEY)' $(MAKE) dist
+	@bin/release -version '$(VERSION)' -date '$(DATE)' -archs '$(DIST_ARCHS)' -url '$(RELEASES_URL)' -key '$(RELEASE_KEY)' $(MAKE) dist source
 
 .PHONY: release-check
 release-check: export TRIAL := yes

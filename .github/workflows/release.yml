@@ -37,7 +37,7 @@ jobs:
           docker run --rm -v "$PWD:/skiff" -w /skiff -v "$RUNNER_TEMP/release.key:/run/release.key:ro" \
             -e RELEASE_KEY=/run/release.key -e RELEASE_KEY_PASSWORD -e RELEASES_URL \
             -e GIT_CONFIG_COUNT=1 -e GIT_CONFIG_KEY_0=safe.directory -e GIT_CONFIG_VALUE_0=/skiff \
-            "golang:$(sed -n 's/^go //p' go.mod)-bookworm" make release
+            "golang:$(sed -n 's/^toolchain go//p' go.mod)-bookworm" make release
           rm "$RUNNER_TEMP/release.key"
 
       - name: Publish the release

@@ -79,8 +79,10 @@ func runStatus(c *cli.Context) error {
 func statusOptions(c *cli.Context) (status.Options, error) {
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // the report has what matters
 	o := status.Options{Now: time.Now()}
-	if err := loadConfig(c); err != nil && !errors.Is(err, fs.ErrPermission) {
-		o.Misconfigured = err
+	configErr := loadConfig(c)
+	unreadable := errors.Is(configErr, fs.ErrPermission)
+	if !unreadable {
+		o.Misconfigured = configErr
 	}
 	dir, err := filepath.Abs(c.String(flagDataDir))
 	if err != nil {
@@ -95,6 +97,7 @@ func statusOptions(c *cli.Context) (status.Options, error) {
 	planned := serverBox
 	switch o.Instance.Role() {
 	case "":
+		o.Instance.Hidden = o.Instance.Hidden || unreadable // the configuration may name another data directory
 		return o, nil
 	case datadir.Agent:
 		planned, o.Client = agentBox, nodeClient(&o.Instance)

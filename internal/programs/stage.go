@@ -10,9 +10,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/util/version"
 
 	"skiff/internal/files/rmtree"
 )
@@ -73,10 +75,29 @@ func (s *source) stageOne(dir string, e Entry, rec *verifiedFiles) error {
 	return rec.add(e)
 }
 
-// link makes an executable of the box appear among the embedded ones. Its path is part of the ID of dir.
+// oldestRunc is the first version that does not open a container's user database, which can be any kind of file.
+var oldestRunc = version.MajorMinor(1, 3)
+
+// checkRunc returns an error unless the runc at path can confine containers.
+func checkRunc(path string) error {
+	out, err := exec.Command(path, "--version").Output()
+	if err != nil {
+		return err
+	}
+	first, rest, _ := strings.Cut(string(out), "\n")
+	if v, err := version.ParseGeneric(strings.TrimPrefix(first, "runc version ")); err != nil || v.LessThan(oldestRunc) {
+		return fmt.Errorf("%s is %q", path, first)
+	}
+	if !strings.Contains(rest, "libseccomp:") {
+		return fmt.Errorf("%s was built without seccomp", path)
+	}
+	return nil
+}
+
+// link makes the system's runc appear among the embedded executables. Its path is part of the ID of dir.
 func link(dir string, e Entry) error {
-	if _, err := exec.LookPath(e.Path); err != nil {
-		return fmt.Errorf("this skiff uses the system's %s, install it: %w", e.Name, err)
+	if err := checkRunc(e.Path); err != nil {
+		return fmt.Errorf("this skiff needs the system's runc, version %s or later with seccomp: %w", oldestRunc, err)
 	}
 	if err := os.Symlink(e.Path, filepath.Join(dir, e.Name)); !errors.Is(err, fs.ErrExist) {
 		return err

@@ -64,16 +64,22 @@ func TestStageSystemProgram(t *testing.T) {
 	if _, err := s.stage(bin, "runc"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("before it is installed: %v", err)
 	}
-	for _, content := range []string{"installed", "upgraded"} {
+	for output, refusal := range map[string]string{
+		"runc version 1.3.0\nlibseccomp: 2.5.4":      "",
+		"runc version 1.10.2+ds1\nlibseccomp: 2.6.0": "",
+		"runc version 1.1.5+ds1\nlibseccomp: 2.5.4":  `is "runc version 1.1.5+ds1"`,
+		"runc version 1.5.4\nspec: 1.3.0":            "without seccomp",
+		"something else":                             `is "something else"`,
+	} {
+		content := "#!/bin/sh\necho '" + output + "'"
 		if err := os.WriteFile(path, []byte(content), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		dir, err := s.stage(bin, "runc")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := read(t, filepath.Join(dir, "runc")); got != content {
-			t.Errorf("staged %q, want %q", got, content)
+		if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+			t.Errorf("%q: %v, want %q", output, err, refusal)
+		} else if err == nil && read(t, filepath.Join(dir, "runc")) != content {
+			t.Errorf("%q: another file was staged", output)
 		}
 	}
 }

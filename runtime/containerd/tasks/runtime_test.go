@@ -34,7 +34,8 @@ if [ "$1" != --log ]; then echo "$1" >>"$dir/calls"; exit; fi
 echo "$3" >>"$dir/calls"
 if [ ! -s "$dir/command" ]; then echo '{"level":"error","msg":"executable file not found"}' >"$2"; exit 1; fi
 exec 9<&0
-setsid sh -c "$(cat "$dir/command")" <&9 &
+command=$(cat "$dir/command") # now, because the test overwrites it once runc has ended
+setsid sh -c "$command" <&9 &
 echo $! >"$6"
 exec true
 `
