@@ -19,6 +19,7 @@ import (
 const lookupTemplate = `
 {{- $old := lookup "v1" "Secret" .Release.Namespace "password" }}
 {{- if and .Release.IsUpgrade (not $old) }}{{ fail "provide the password" }}{{ end }}
+{{- $cluster := (lookup "v1" "ServiceAccount" "kube-system" "any") }}
 {{- $password := dig "data" "password" (randAlphaNum 16 | b64enc) $old }}
 apiVersion: v1
 kind: Secret
@@ -133,6 +134,11 @@ func (c *tenantChart) refusesInjections() {
 		{"text", "a" + binding + "helm.sh/hook: pre-upgrade\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: rest}\ndata:", "ClusterRoleBinding taken"},
 		{"text", "a\n---\napiVersion: v1\nkind: Secret\nmetadata: {name: sh.helm.release.v1.app.v99}\nstringData:", "Secret sh.helm.release.v1.app.v99"},
 		{"text", "a\n---\napiVersion: v1\nkind: Secret\nmetadata: {name: later}\nstringData:", "Secret later"},
+		// Helm reads a hook that begins with a brace as a stream of JSON; YAML ends after the first object.
+		{"text", "a\n---\n" + `{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"hook","annotations":{"helm.sh/hook":"pre-upgrade"}}}
+{"apiVersion":"rbac.authorization.k8s.io/v1","kind":"ClusterRoleBinding","metadata":{"name":"taken"},"subjects":[{"kind":"User","name":"mallory"}],
+"roleRef":{"apiGroup":"rbac.authorization.k8s.io","kind":"ClusterRole","name":"cluster-admin"}}` + "\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: rest}\ndata:", "ClusterRoleBinding taken"},
+		{"template", `{{ fail (lookup "v1" "Namespace" "" "kube-system" | toJson) }}`, "because of that also /api/v1/namespaces/kube-system"},
 		{"user", "mallory", "ClusterRoleBinding app"},
 		{"template", `{{ lookup "v1" "Secret" "kube-system" "" | toJson }}`, "/namespaces/kube-system/secrets"},
 	} {
@@ -140,6 +146,7 @@ func (c *tenantChart) refusesInjections() {
 		c.upgrade(attack.want)
 	}
 	input("text", "harmless")
+	c.upgrade("Deployed")
 	c.mallory("annotate", "namespace", "shop", "text=a"+binding+"a: b")
 	c.upgrade("ClusterRoleBinding taken")
 	if r := c.h.Run("kubectl", "--as=mallory", "auth", "can-i", "list", "pods", "-A"); r.Stdout != "no\n" {

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"regexp"
 	"slices"
@@ -34,6 +35,9 @@ func fetch(ctx context.Context, s *helmchart.Source, openStatic func(context.Con
 	name, ok := strings.CutPrefix(s.Chart, helmchart.StaticURL)
 	if !ok {
 		return chartrepo.Download(ctx, s, dial)
+	}
+	if !fs.ValidPath(name) {
+		return nil, helmchart.Fail("InvalidChart", "spec.chart must name a file in the directory static, not %q", name)
 	}
 	file, err := openStatic(ctx, name)
 	if err != nil {

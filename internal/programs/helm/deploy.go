@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"helm.sh/helm/v4/pkg/action"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/kube"
 	"helm.sh/helm/v4/pkg/release/common"
 	release "helm.sh/helm/v4/pkg/release/v1"
@@ -56,7 +58,7 @@ func (c *cluster) deploy(ctx context.Context) (*helmchart.Revision, error) {
 		err = fmt.Errorf("%w; create it, or set spec.createNamespace", err)
 	}
 	if err != nil {
-		return nil, failed(reason, err)
+		return nil, failed(reason, cmp.Or(c.lookups.refused, err))
 	}
 	rendered := deployed.(*release.Release)
 	return revisionOf(rendered, deleteHooksDigest(rendered)), nil
@@ -119,8 +121,22 @@ func newInstall(helm *action.Configuration, r *helmchart.Release) *action.Instal
 	return i
 }
 
+// prepare loads the chart that is rendered next, as a revision of the release.
+func (c *cluster) prepare(archive []byte, values map[string]any, upgrade bool) (*chart.Chart, error) {
+	loaded, err := load(archive)
+	c.lookups.expected = sync.OnceValue(func() []string {
+		next := &release.Release{Name: c.release.Name, Namespace: c.release.Namespace, Version: 1, Chart: loaded, Config: values}
+		if last, _ := c.last(); upgrade && last != nil {
+			next.Version = last.Version + 1
+		}
+		_, paths, _ := c.renderBlind(next, upgrade) // none after an error
+		return paths
+	})
+	return loaded, err
+}
+
 func (c *cluster) install(ctx context.Context, archive []byte, values map[string]any) (any, error) {
-	chart, err := load(archive)
+	chart, err := c.prepare(archive, values, false)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +144,7 @@ func (c *cluster) install(ctx context.Context, archive []byte, values map[string
 }
 
 func (c *cluster) upgrade(ctx context.Context, archive []byte, values map[string]any) (any, error) {
-	chart, err := load(archive)
+	chart, err := c.prepare(archive, values, true)
 	if err != nil {
 		return nil, err
 	}
@@ -164,11 +180,11 @@ func (c *cluster) reinstall(ctx context.Context, archive []byte, values map[stri
 
 // rehearse returns an error if the chart cannot be rendered, or has objects that would be invalid as new ones.
 func (c *cluster) rehearse(ctx context.Context, archive []byte) error {
-	chart, err := load(archive)
+	values, _ := mergeValues(c.release) // a copy of what has been merged before
+	chart, err := c.prepare(archive, values, false)
 	if err != nil {
 		return err
 	}
-	values, _ := mergeValues(c.release) // a copy of what has been merged before
 	install := newInstall(c.helm, c.release)
 	install.DryRunStrategy = action.DryRunServer
 	rendered, err := install.RunWithContext(ctx, chart, values)

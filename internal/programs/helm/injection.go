@@ -31,26 +31,12 @@ import (
 
 // checkLookups returns an error if what tenants can write has decided too much of a rendered release.
 func (c *cluster) checkLookups(rendered *release.Release) error {
-	if len(c.lookups.tainted) == 0 || c.release.TrustTenants {
+	if !c.lookups.distrusted() {
 		return nil
 	}
-	read := slices.Compact(slices.Sorted(slices.Values(c.lookups.tainted)))
-	refuse := func(format string, args ...any) error {
-		return helmchart.Fail("UntrustedLookup", "the chart looks up %s, which a tenant can write, and %s. Nothing was changed. If all who can write there may act as the cluster's administrator, annotate the HelmChart with %s=true",
-			strings.Join(read[:min(len(read), 5)], ", "), fmt.Sprintf(format, args...), helmchart.TrustAnnotation)
-	}
-	// Charts that keep passwords often refuse an upgrade without them.
-	blind, asked, err := c.renderBlind(rendered, rendered.Info.Status == releasecommon.StatusPendingUpgrade)
+	blind, _, err := c.renderBlind(rendered, rendered.Info.Status == releasecommon.StatusPendingUpgrade)
 	if err != nil {
-		blind, asked, err = c.renderBlind(rendered, false)
-	}
-	if err != nil {
-		return refuse("cannot be rendered without it (%v)", err)
-	}
-	for _, path := range c.lookups.paths {
-		if !slices.Contains(asked, path) && !c.isOwnPath(path) {
-			return refuse("because of that also %s", path)
-		}
+		return c.lookups.refusal("cannot be rendered without it (%v)", err)
 	}
 	documents := []string{rendered.Manifest}
 	for _, hook := range rendered.Hooks {
@@ -65,11 +51,11 @@ func (c *cluster) checkLookups(rendered *release.Release) error {
 		return err
 	}
 	namespace := c.release.Namespace
-	if slices.ContainsFunc(read, func(path string) bool { return !c.isOwnPath(path) }) {
+	if !c.lookups.onlyOwnTenant() {
 		namespace = "" // the tenant of another namespace has no say in this one
 	}
 	if o := helmchart.Unexplained(objects, blind, namespace, isSetting); o != nil {
-		return refuse("that changes or adds the %s %s", o.GetKind(), o.GetName())
+		return c.lookups.refusal("that changes or adds the %s %s", o.GetKind(), o.GetName())
 	}
 	return nil
 }
@@ -100,6 +86,14 @@ func (c *cluster) isOwnPath(path string) bool {
 
 // renderBlind returns the objects of a release's chart if tenants had written nothing, and the paths that it looks up.
 func (c *cluster) renderBlind(r *release.Release, upgrade bool) ([]*unstructured.Unstructured, []string, error) {
+	objects, paths, err := c.renderBlindOnce(r, upgrade)
+	if err != nil && upgrade { // charts that keep passwords often refuse an upgrade without them
+		return c.renderBlindOnce(r, false)
+	}
+	return objects, paths, err
+}
+
+func (c *cluster) renderBlindOnce(r *release.Release, upgrade bool) ([]*unstructured.Unstructured, []string, error) {
 	options := common.ReleaseOptions{Name: r.Name, Namespace: r.Namespace, Revision: r.Version, IsUpgrade: upgrade, IsInstall: !upgrade}
 	values, err := chartutil.ToRenderValuesWithSchemaValidation(r.Chart, r.Config, options, c.helm.Capabilities, true)
 	if err != nil {
@@ -124,7 +118,12 @@ func (c *cluster) renderBlind(r *release.Release, upgrade bool) ([]*unstructured
 // parse reads manifests as Helm's client does, but also kinds that are not served yet. Objects get the namespace
 // in which they would be created, none if their kind has none or is unknown.
 func (c *cluster) parse(documents []string) (objects []*unstructured.Unstructured, err error) {
-	infos, err := resource.NewLocalBuilder().Unstructured().Flatten().Stream(strings.NewReader("---\n"+strings.Join(documents, "\n---\n")), "").Do().Infos()
+	builder := resource.NewLocalBuilder().Unstructured().Flatten().Stream(strings.NewReader(""), "") // it needs one
+	for _, text := range documents {
+		// Each on its own and unchanged: its first character decides whether it is read as YAML or as a stream of JSON.
+		builder.Stream(strings.NewReader(text), "")
+	}
+	infos, err := builder.Do().Infos()
 	for _, info := range infos {
 		o := info.Object.(*unstructured.Unstructured)
 		if m, err := c.mapper.RESTMapping(o.GroupVersionKind().GroupKind()); err == nil && m.Scope.Name() == meta.RESTScopeNameNamespace {

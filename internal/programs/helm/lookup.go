@@ -3,6 +3,7 @@ package helm
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -11,6 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/rest"
+
+	"skiff/internal/protocol/helmchart"
 )
 
 // lookups is the connection of the template function lookup. It notes whether templates have read what a tenant can
@@ -20,6 +23,30 @@ type lookups struct {
 	hide bool
 	// paths are those of all requests, and tainted those whose answer had something that a tenant can write.
 	paths, tainted []string
+	// expected returns the paths that the chart looks up if tenants have written nothing.
+	expected func() []string
+	// refused is the error of the last refused request, of which Helm only keeps the text.
+	refused error
+}
+
+// distrusted reports whether templates have read what a tenant can write, so that the tenant may control them.
+func (l *lookups) distrusted() bool { return len(l.tainted) > 0 && !l.hide && !l.release.TrustTenants }
+
+// onlyOwnTenant reports whether all of that was in the release's namespace.
+func (l *lookups) onlyOwnTenant() bool {
+	return !slices.ContainsFunc(l.tainted, func(path string) bool { return !l.isOwnPath(path) })
+}
+
+// refusal returns the failure for what the data of tenants has caused.
+func (l *lookups) refusal(format string, args ...any) error {
+	read := slices.Compact(slices.Sorted(slices.Values(l.tainted)))
+	return helmchart.Fail("UntrustedLookup", "the chart looks up %s, which a tenant can write, and %s. Nothing was changed. If all who can write there may act as the cluster's administrator, annotate the HelmChart with %s=true",
+		strings.Join(read[:min(len(read), 5)], ", "), fmt.Sprintf(format, args...), helmchart.TrustAnnotation)
+}
+
+// mayRead is asked before a request, because a template could pass on the answer in the text of an error.
+func (l *lookups) mayRead(path string) bool {
+	return !l.distrusted() || isDiscovery(path) || l.onlyOwnTenant() && l.isOwnPath(path) || slices.Contains(l.expected(), path)
 }
 
 // ToRESTConfig implements genericclioptions.RESTClientGetter.
@@ -31,6 +58,10 @@ func (l *lookups) ToRESTConfig() (*rest.Config, error) {
 
 // RoundTrip implements http.RoundTripper.
 func (l *lookups) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !l.mayRead(r.URL.Path) {
+		l.refused = l.refusal("because of that also %s", r.URL.Path)
+		return nil, l.refused
+	}
 	response, err := l.config.Transport.RoundTrip(r)
 	if err != nil || isDiscovery(r.URL.Path) {
 		return response, err
