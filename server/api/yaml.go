@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"regexp"
+	"sync"
 
 	yamlv2 "go.yaml.in/yaml/v2"
 	yamlv3 "go.yaml.in/yaml/v3"
@@ -20,6 +22,9 @@ const (
 // yamlToJSON converts a request body. The decoder limits the number of aliases, but not the length
 // of the values that it decodes again for each of them.
 func yamlToJSON(data []byte) ([]byte, error) {
+	if hasTagDirective(data) {
+		return nil, errors.New("yaml: the directive %TAG is not supported")
+	}
 	if bytes.ContainsRune(data, '&') && bytes.ContainsRune(data, '*') {
 		var document yamlv3.Node // only this version exposes the syntax tree
 		if err := yamlv3.Unmarshal(data, &document); err != nil {
@@ -30,6 +35,17 @@ func yamlToJSON(data []byte) ([]byte, error) {
 		}
 	}
 	return yaml.YAMLToJSON(data)
+}
+
+// tagDirective matches %TAG after each of YAML's line breaks.
+var tagDirective = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[\r\n\x{85}\x{2028}\x{2029}\x{feff}])%TAG[ \t]`) })
+
+// hasTagDirective reports whether a document defines a prefix of tags, which the parser copies for each value that uses it.
+func hasTagDirective(data []byte) bool {
+	if bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) { // UTF-16
+		return bytes.Contains(data, []byte("%\x00T\x00A\x00G"))
+	}
+	return bytes.Contains(data, []byte("%TAG")) && tagDirective().Match(data)
 }
 
 // onlySyntax is a target for which a document is parsed, but not decoded.
