@@ -21,6 +21,7 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/streaming/pkg/httpstream"
 
+	"skiff/internal/kube/grant"
 	"skiff/server/registry"
 )
 
@@ -180,7 +181,7 @@ func podHost(pod *corev1.Pod, port string) (string, error) {
 		}
 	}
 	ip := ""
-	if len(pod.Status.PodIPs) > 0 {
+	if len(pod.Status.PodIPs) > 0 && grant.HoldsAddresses(pod) {
 		ip = pod.Status.PodIPs[0].IP
 	}
 	if parsed := net.ParseIP(ip); parsed == nil || !parsed.IsGlobalUnicast() {

@@ -17,6 +17,7 @@ import (
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/apiserver/pkg/util/proxy"
 
+	"skiff/internal/kube/grant"
 	"skiff/server/registry"
 )
 
@@ -121,7 +122,7 @@ func podOf(ctx context.Context, s registry.Objects, namespace string, e *discove
 		return nil
 	}
 	pod, err := getPod(ctx, all, namespace, e.TargetRef.Name)
-	if err != nil || !slices.ContainsFunc(pod.Status.PodIPs, func(ip corev1.PodIP) bool { return ip.IP == e.Addresses[0] }) {
+	if err != nil || !grant.HoldsAddresses(pod) || !slices.ContainsFunc(pod.Status.PodIPs, func(ip corev1.PodIP) bool { return ip.IP == e.Addresses[0] }) {
 		return nil
 	}
 	return pod
