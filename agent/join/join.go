@@ -176,7 +176,7 @@ func (m *NodeIdentity) needsToken() error {
 		return fmt.Errorf("token: the node's certificate expired on %s before it could be renewed: join again with a new token (`skiff token create` on a server creates one)",
 			c.tls.Leaf.NotAfter.Format(time.DateOnly))
 	}
-	return errors.New("token: a join token is required, create one with `skiff token create` on a server")
+	return errors.New("token: a join token is required, create one with `skiff token create` on a server. A server's token needs `skiff install server`")
 }
 
 // connect creates the transport to the servers.
@@ -251,7 +251,7 @@ func (m *NodeIdentity) explain(err error) error {
 }
 
 func refusedToken(t pki.Token) error {
-	return refused("the server rejects the token with the ID %s: it is wrong, has expired or was deleted; create a new one with `skiff token create` on a server", t.ID)
+	return refused("the server rejects the token with the ID %s: it is wrong, has expired or was deleted; create a new one with `skiff token create` on a server. A server's token needs `skiff install server`", t.ID)
 }
 
 // foreignCertificate returns a refusal if err says that the server's certificate was not signed by

@@ -149,7 +149,7 @@ func TestRefusals(t *testing.T) {
 		"wrong token": {func(_ *testing.T, _ *fakeServer, cfg *Config) {
 			cfg.Token.ID, cfg.Token.Secret = "aaaaaa", "aaaaaaaaaaaaaaaa"
 		},
-			"join: the server rejects the token with the ID aaaaaa: it is wrong, has expired or was deleted; create a new one with `skiff token create` on a server"},
+			"join: the server rejects the token with the ID aaaaaa: it is wrong, has expired or was deleted; create a new one with `skiff token create` on a server. A server's token needs `skiff install server`"},
 		"revoked token": {func(_ *testing.T, f *fakeServer, cfg *Config) { f.revoked[cfg.Token.ID] = true },
 			"it is wrong, has expired or was deleted"},
 		"no token": {func(_ *testing.T, _ *fakeServer, cfg *Config) { cfg.Token = pki.Token{} }, "token: a join token is required"},

@@ -6,6 +6,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -146,7 +147,7 @@ func unknownCommand(c *cli.Context) error {
 	for _, cmd := range c.App.Commands {
 		names = append(names, cmd.Name)
 	}
-	return usagef("unknown command %q%s; `skiff --help` lists the commands", name, didYouMean(name, names))
+	return usagef("unknown command %q%s `skiff --help` lists the commands", name, cmp.Or(didYouMean(name, names), ";"))
 }
 
 // undefinedFlag is the beginning of the flag package's error for an unknown flag.
@@ -169,7 +170,7 @@ func onUsageError(c *cli.Context, err error, _ bool) error {
 	if hint := kubeletFlagHints[name]; hint != "" && slices.Contains(known, flagMaxPods) {
 		return usagef("unknown flag --%s; %s", name, hint)
 	}
-	return usagef("unknown flag --%s%s; `%s --help` lists the flags", name, didYouMeanFlag(name, known), commandLine(c))
+	return usagef("unknown flag --%s%s `%s --help` lists the flags", name, cmp.Or(didYouMeanFlag(name, known), ";"), commandLine(c))
 }
 
 func commandLine(c *cli.Context) string {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -72,14 +73,14 @@ func unknownSubcommand(command string, subcommands []*cli.Command) cli.ActionFun
 		for _, sub := range subcommands {
 			names = append(names, sub.Name)
 		}
-		return usagef("unknown command %q%s; `skiff %s --help` lists the commands", command+" "+c.Args().First(), didYouMean(c.Args().First(), names), command)
+		return usagef("unknown command %q%s `skiff %s --help` lists the commands", command+" "+c.Args().First(), cmp.Or(didYouMean(c.Args().First(), names), ";"), command)
 	}
 }
 
 // oneFile returns the command's only argument.
 func oneFile(c *cli.Context) (string, error) {
 	if c.Args().Len() != 1 {
-		return "", usagef("%s takes one file", commandLine(c))
+		return "", usagef("expected one file, got %d", c.Args().Len())
 	}
 	return c.Args().First(), nil
 }

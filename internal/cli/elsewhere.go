@@ -20,8 +20,8 @@ var ofKubectl = []string{
 // elsewhere maps commands of k3s, Docker, kubeadm and init systems to what does the same here. START, STOP
 // and LOG stand for how to start and stop the server or agent on this box, and to see its log.
 var elsewhere = map[string]string{
-	"init":    "`skiff server` starts a cluster",
-	"join":    "`skiff agent --server https://HOST:6443 --token TOKEN` joins a cluster; `skiff token create` on a server prints the token",
+	"init":    "`skiff install` starts a cluster",
+	"join":    "`skiff install --server https://HOST:6443 --token TOKEN` joins a cluster; `skiff token create` on a server prints the token",
 	"promote": "`skiff rejoin server --server https://HOST:6443 --token TOKEN` makes this agent a server",
 	"demote":  "`skiff rejoin agent --server https://HOST:6443 --token TOKEN` makes this server an agent",
 	"start":   "START",
@@ -35,17 +35,20 @@ var elsewhere = map[string]string{
 
 	"update": "`skiff upgrade` upgrades the cluster, and `skiff install` of the newer version only this box",
 
-	"ps":       "`skiff kubectl get pods -A` lists the pods",
-	"info":     "`skiff status` shows the state of this box",
-	"inspect":  "`skiff status` shows the state of this box",
-	"image":    "`skiff images` manages images",
-	"import":   "`skiff images import FILE` imports an image",
-	"load":     "`skiff images import FILE` imports an image",
-	"pull":     "`skiff images pull NAME` pulls an image",
-	"ctr":      "`skiff images` manages images, and `skiff kubectl` shows what is running",
-	"crictl":   "`skiff images` manages images, and `skiff kubectl` shows what is running",
-	"nerdctl":  "`skiff images` manages images, and `skiff kubectl` shows what is running",
-	"snapshot": "`skiff backup` makes, lists and restores backups",
+	"ps":        "`skiff kubectl get pods -A` lists the pods",
+	"info":      "`skiff status` shows the state of this box",
+	"inspect":   "`skiff status` shows the state of this box",
+	"image":     "`skiff images` manages images",
+	"import":    "`skiff images import FILE` imports an image",
+	"load":      "`skiff images import FILE` imports an image",
+	"pull":      "`skiff images pull NAME` pulls an image",
+	"ctr":       "`skiff images` manages images, and `skiff kubectl` shows what is running",
+	"crictl":    "`skiff images` manages images, and `skiff kubectl` shows what is running",
+	"nerdctl":   "`skiff images` manages images, and `skiff kubectl` shows what is running",
+	"snapshot":  "`skiff backup` makes, lists and restores backups",
+	"restore":   "`skiff backup restore FILE` restores a backup",
+	"licenses":  "`skiff version --licenses` prints the licenses",
+	"dashboard": "`skiff status` shows the address of the dashboard",
 
 	"check-config":    "`skiff check` checks whether this box can run skiff",
 	"etcd-snapshot":   "`skiff backup` makes, lists and restores backups",
@@ -66,7 +69,7 @@ func insteadOf(name string) string {
 		i = status.Instance{}
 	}
 	i.FindCommands()
-	start, stop, log := "`skiff server` starts a cluster, and `skiff agent` joins one", "Ctrl-C stops skiff; containers keep running", "`skiff kubectl logs POD` shows the log of a pod"
+	start, stop, log := "`skiff install` starts a cluster as a service, and `skiff server` in this terminal", "Ctrl-C stops skiff; containers keep running", "`skiff kubectl logs POD` shows the log of a pod"
 	if i.Role() != "" {
 		start = fmt.Sprintf("`%s` starts the %s on this box", i.Start, i.Role())
 	}

@@ -234,7 +234,8 @@ func (r *restore) steps() (steps []string) {
 		steps = append(steps, "Start the server: skiff install, or skiff server (with --datastore-endpoint to keep the state in etcd)")
 	}
 	if r.aside == "" {
-		steps = append(steps, "Import the images that no registry has, because backups contain none: skiff images import FILE")
+		steps = append(steps, "Import the images that no registry has, because backups contain none: skiff images import FILE",
+			"Copy the data of this box's volumes, which backups do not contain either, to "+filepath.Join(r.dir, "volumes")+", or to where it was")
 	}
 	if at, err := netip.ParseAddrPort(r.contents.Header.Address); err == nil && r.node == r.contents.Header.Node && hostnet.CheckOwn("", at.Addr()) != nil {
 		if now, err := (hostnet.Selector{}).Find(); err == nil {

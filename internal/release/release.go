@@ -43,7 +43,7 @@ var (
 	// ErrNotRelease says that a directory has no signed list of files.
 	ErrNotRelease = errors.New("it has no " + SumsFile + ", so it is not an unpacked release")
 	// ErrNoKey says that this executable was not built for a release.
-	ErrNoKey = errors.New("this executable was built without a release key; use that of a release")
+	ErrNoKey = errors.New("this executable was built without a release key, so it cannot verify releases; upgrade with `skiff install`")
 )
 
 // key returns the key in this executable, "" if there is none. The Makefile puts dashes in its place then,

@@ -50,7 +50,7 @@ func TestJoinRefused(t *testing.T) {
 }
 
 // badToken matches the message for an invalid token.
-const badToken = `^skiff: join: the server rejects the token with the ID \S+: it is wrong, has expired or was deleted; create a new one with .skiff token create. on a server$`
+const badToken = `^skiff: join: the server rejects the token with the ID \S+: it is wrong, has expired or was deleted; create a new one with .skiff token create. on a server\. A server's token needs .skiff install server.$`
 
 func createToken(h *host.Host, flags ...string) (token, id string) {
 	token = strings.TrimSpace(h.Skiff(append([]string{"token", "create"}, flags...)...))

@@ -19,6 +19,9 @@ import (
 // than a minute.
 const patience = 5 * time.Minute
 
+// slow is how long a start may go without progress before the user is pointed to the log.
+const slow = 15 * time.Second
+
 // awaitReady waits until the new version is ready.
 func (i *installation) awaitReady(ctx context.Context) error {
 	err := i.follow(ctx)
@@ -39,14 +42,17 @@ func (i *installation) follow(ctx context.Context) (err error) {
 	defer cancel()
 	stuck := time.AfterFunc(i.patience(), cancel)
 	defer stuck.Stop()
-	steps := -1
+	steps, progress := -1, time.Now()
 	state, waitErr := runstate.Wait(ctx, i.runDir(), func(s *runstate.State) bool {
 		if s == nil {
 			err = i.notStarted(ctx)
 			return err != nil
 		}
 		if reason := failed(s); reason != "" {
-			err = fmt.Errorf("skiff %s failed to start: %s%s", i.Role, reason, i.lastWords())
+			if last := i.lastWords(); !strings.HasSuffix(last, reason) {
+				reason += last
+			}
+			err = fmt.Errorf("skiff %s failed to start: %s", i.Role, reason)
 			return true
 		}
 		if superseded := membership.Superseded(i.path(i.DataDir)); superseded != nil { // it would never be ready
@@ -54,9 +60,12 @@ func (i *installation) follow(ctx context.Context) (err error) {
 			return true
 		}
 		if len(s.Steps) != steps {
-			steps = len(s.Steps)
+			steps, progress = len(s.Steps), time.Now()
 			stuck.Reset(i.patience())
 			i.show.Update(lastStep(s.Steps))
+		} else if !progress.IsZero() && time.Since(progress) > slow {
+			progress = time.Time{}
+			i.show.Note("still waiting" + i.seeLog())
 		}
 		return s.Phase == runstate.Ready
 	})

@@ -76,7 +76,7 @@ func join(ctx context.Context, o *Options, r *Report, sources []source) []Proble
 // reportOf returns the report with what the process has published.
 func reportOf(o *Options) *Report {
 	i := &o.Instance
-	r := &Report{Role: i.Role(), Running: i.Running, DataDir: i.DataDir, unknown: i.Hidden && i.Role() == ""}
+	r := &Report{Role: i.Role(), Running: i.Running, DataDir: i.DataDir, unknown: i.Hidden && i.Role() == "", unchecked: i.Hidden && o.Client == nil}
 	if i.Marker != nil {
 		r.Version, r.Node = i.Marker.Skiff, i.Marker.Node
 	}

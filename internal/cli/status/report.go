@@ -43,6 +43,8 @@ type Report struct {
 	step string
 	// unknown is set if only root may know whether there is a server or agent.
 	unknown bool
+	// unchecked is set if the user may not read the cluster.
+	unchecked bool
 	// superseded is set if another half of the cluster has superseded this server's.
 	superseded bool
 }
@@ -136,6 +138,8 @@ func (r *Report) Write(w io.Writer, now time.Time) error {
 		verdict := "Nothing is wrong."
 		if r.ExitCode() != ExitOK {
 			verdict = "It is not ready, so the cluster was not checked."
+		} else if r.unchecked {
+			verdict = "The cluster was not checked: run this with sudo."
 		}
 		_, err := fmt.Fprintln(w, "\n"+verdict)
 		return err

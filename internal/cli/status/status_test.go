@@ -265,6 +265,11 @@ func TestPhases(t *testing.T) {
 			t.Errorf("%s: exit code %d, %q, %q", tc.name, r.ExitCode(), r.process(now), problem)
 		}
 	}
+	hidden := running(datadir.Server)
+	hidden.Hidden = true
+	if got := text(t, Look(t.Context(), Options{Instance: hidden})); !strings.HasSuffix(got, "The cluster was not checked: run this with sudo.\n") {
+		t.Errorf("without root:\n%s", got)
+	}
 	if r := Look(t.Context(), Options{Instance: Instance{Hidden: true}}); r.ExitCode() != ExitUnknown || strings.Contains(text(t, r), "no server") {
 		t.Errorf("without root: exit code %d\n%s", r.ExitCode(), text(t, r))
 	}

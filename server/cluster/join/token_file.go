@@ -84,7 +84,9 @@ func (t *TokenFile) Keep(ca *pki.Authority) (pki.Token, error) {
 		want.Hash = "" // the CA may have been replaced since
 	}
 	token, err := want.Complete(hash)
-	if err != nil {
+	if err != nil && kept.Secret == "" {
+		return pki.Token{}, fmt.Errorf("%s: %w; to join that cluster, add --server", t.Key, err)
+	} else if err != nil {
 		return pki.Token{}, fmt.Errorf("%s: %w", t.Key, err)
 	}
 	if token == kept {

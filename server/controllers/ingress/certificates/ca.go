@@ -87,7 +87,7 @@ func (i *Issuer) issue(ctx context.Context, host string, r *Request, ca *tls.Cer
 		return nil // the cache is stale; its update triggers the controller
 	} else if err == nil && !i.ACME.applies(host, r) {
 		i.Events.Eventf(&r.Object, corev1.EventTypeNormal, "CertificateIssued",
-			"%s gets a certificate from the cluster's own CA (%s/%s), because its secretName is missing or not usable%s", host, ingressconfig.Namespace, CASecret, i.ACME.obstacle(host, r))
+			"%s gets a certificate from the cluster's own CA (%s/%s), because it has no TLS Secret that covers this host%s", host, ingressconfig.Namespace, CASecret, i.ACME.obstacle(host, r))
 	}
 	return err
 }
