@@ -17,7 +17,7 @@ import (
 func TestExamples(t *testing.T) {
 	each(t, func(t *testing.T, p *page) {
 		if len(p.blocks) == 0 {
-			t.Skip("has no examples")
+			return
 		}
 		c := newCluster(t)
 		for _, b := range p.blocks {

@@ -30,7 +30,7 @@ var openers = map[string]string{
 		containerd.reserveDiskSpace containerd.isFullForRoot containerd.startedFrom containerd.taskState containerd.readCheckpoint containerd.lockDir containerd.DataDirOf
 		containerd.removeCNICache containerd.chooseSnapshotter csi.eachStaged image.openPullRecords images.loadRecord iscsi.others
 		localvolume.readDisks localvolume.remember logs.compress pod.restoreResize userns.New userns.write volume.keep
-		tasks.writeJSON tasks.readRecord tasks.enterNew tasks.newInput tasks.hasWriters tasks.start tasks.reopen tasks.open tasks.newTerminal`,
+		tasks.writeJSON tasks.readJSON tasks.enterNew tasks.newInput tasks.hasWriters tasks.start tasks.reopen tasks.open tasks.newTerminal`,
 	"pods only get a mount of the file or directory itself, which they cannot replace": `container.hostsMount localvolume.checkDeletable projectquota.open`,
 	"the directory is new, and pods get it read-only":                                  `volume.writeContent`,
 	"the type was checked, and no container has the layer yet":                         `containerd.readDir containerd.syncPath`,
