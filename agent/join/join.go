@@ -176,7 +176,7 @@ func (m *NodeIdentity) needsToken() error {
 		return fmt.Errorf("token: the node's certificate expired on %s before it could be renewed: join again with a new token (`skiff token create` on a server creates one)",
 			c.tls.Leaf.NotAfter.Format(time.DateOnly))
 	}
-	return errors.New("token: a join token is required, create one with `skiff token create` on a server. A server's token needs `skiff install server`")
+	return errors.New("token: a join token is required, create one with `skiff token create` on a server")
 }
 
 // connect creates the transport to the servers.
