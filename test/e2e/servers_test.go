@@ -249,7 +249,7 @@ func TestServerLeaves(t *testing.T) {
 
 	two.Kill()
 	c.awaitServers(t, one, func(list string) bool { return strings.Count(list, " now ") == 2 })
-	refused(t, one.Run("skiff", "node", "remove", "three"), 1, `^skiff: node remove: .*majority`)
+	refused(t, one.Run("skiff", "node", "remove", "three"), 1, `^skiff: node remove: .*not a quorum`)
 	two.Start("--disable-agent")
 	c.awaitServers(t, one, allVote)
 

@@ -19,11 +19,14 @@ import (
 	"k8s.io/kube-openapi/pkg/spec3"
 	"k8s.io/kube-openapi/pkg/validation/spec"
 
+	build "skiff/internal/version"
 	"skiff/server/api/openapi/generate/definitions"
 	"skiff/server/registry"
 )
 
-const title, version = "Kubernetes", "v1.37.2"
+const title = "Kubernetes"
+
+var version, _, _ = strings.Cut(build.Kubernetes, "+")
 
 // generator generates the documents of a set of resources.
 type generator struct {
