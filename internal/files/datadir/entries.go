@@ -56,8 +56,8 @@ var wiped = in(StoreDir, "state", "raft")
 // when it writes there.
 var needed = slices.Concat([]string{".", "agent", "bin", "cni", "containerd", "kubelet", "logs/containers", "logs/pods", PKIDir, "pods", StaticPodsDir}, wiped)
 
-// logLinks are the only symbolic links in the tables.
-var logLinks = "logs/containers/*_*_*-" + hex(64) + ".log"
+// logLinks, and the link to the system's runc, are the only symbolic links in the tables.
+var logLinks, runcLink = "logs/containers/*_*_*-" + hex(64) + ".log", "bin/" + hex(12) + "/runc"
 
 const stamp = "[0-9]???????T??????Z"
 

@@ -92,7 +92,7 @@ func removeAll(dir string, names, keep []string) error {
 		top, _, _ := strings.Cut(name, "/")
 		path := filepath.Join(dir, name)
 		info, err := os.Lstat(path)
-		if err != nil || slices.Contains(keep, top) || slices.Contains(points, path) || info.Mode()&fs.ModeSymlink != 0 && !matches(logLinks, name) {
+		if err != nil || slices.Contains(keep, top) || slices.Contains(points, path) || info.Mode()&fs.ModeSymlink != 0 && !matches(logLinks, name) && !matches(runcLink, name) {
 			continue
 		}
 		errs = append(errs, rmtree.Remove(path))

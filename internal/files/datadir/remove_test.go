@@ -15,7 +15,7 @@ const uid = "0a1b2c3d-0000-4000-8000-000000000001"
 
 // skiffs are files of a server with a pod.
 var skiffs = []string{
-	"bin/0123456789ab/runc", "bin/0123456789ab/.runc-123", "containerd/io.containerd.content.v1.content/blobs/a", "kubelet/plugins/a/b",
+	"bin/0123456789ab/runc", "bin/ba9876543210/runc -> /usr/sbin/no-runc", "bin/0123456789ab/.runc-123", "containerd/io.containerd.content.v1.content/blobs/a", "kubelet/plugins/a/b",
 	"logs/pods/shop_db_" + uid + "/db/0.log", "pki/server-ca.key", "pki/.admin.pem.123", "pods/" + uid + "/etc-hosts", "store/identity.json",
 	"store/state/state.db", "store/raft/journal.0", "releases/v1.0.0/skiff-arm.tar.gz", "encryption-key.json",
 }
