@@ -27,7 +27,7 @@ func TestSlowDisk(t *testing.T) {
 	h := host.New(t, host.Config{})
 	d := mountSlow(t, filepath.Join(h.Dir, "disk"), filepath.Join(h.DataDir, "store"))
 	h.Start()
-	defer h.Stop() // before its disk is unmounted
+	defer uninstallStopped(h)
 	all := record(t, h)
 	d.sync.Store(int64(time.Second))
 	before := all.acknowledged()
@@ -55,7 +55,7 @@ func TestSlowServer(t *testing.T) {
 	slow := c.servers[2]
 	d := mountSlow(t, filepath.Join(slow.Dir, "disk"), filepath.Join(slow.DataDir, "store"))
 	c.start(t, "--disable-agent")
-	defer slow.Stop() // before its disk is unmounted
+	defer uninstallStopped(slow)
 	for _, leads := range []bool{true, false} {
 		c.lead(t, slow, leads)
 		all := record(t, c.servers...)
@@ -91,6 +91,13 @@ func (c *trio) lead(t *testing.T, h *host.Host, so bool) {
 	}
 }
 
+// uninstallStopped stops and uninstalls a server while its disk is still mounted. Otherwise, Skiff would keep its record
+// of the missing disk.
+func uninstallStopped(h *host.Host) {
+	h.Stop()
+	h.Skiff("uninstall", "--yes", "--delete-data")
+}
+
 // slowDisk is a file system that passes through a directory, with slower syncs.
 type slowDisk struct{ sync atomic.Int64 }
 
@@ -112,7 +119,8 @@ func mountSlow(t *testing.T, directory, path string) *slowDisk {
 		t.Skipf("cannot mount a FUSE file system (needs /dev/fuse): %v", err)
 	}
 	t.Cleanup(func() {
-		if err := server.Unmount(); err != nil {
+		// The mount point is the test's, so skiff uninstall would keep it.
+		if err := errors.Join(server.Unmount(), os.Remove(path)); err != nil {
 			t.Errorf("unmount: %v", err)
 		}
 	})
