@@ -199,9 +199,9 @@ func TestSkips(t *testing.T) {
 === PAUSE TestA
 === RUN   TestB
 === RUN   TestB/1
-    b_test.go:1: needs [root]
+    b_test.go:1: needs [root] for /home/me/file
 === RUN   TestB/2
-    b_test.go:1: needs [root]
+    b_test.go:1: needs [root] for /home/me/file
 === CONT  TestA
     a_test.go:1: some message
 === NAME  TestB
@@ -224,7 +224,7 @@ skipped the specs: not compiled
 === FAIL: test/e2e TestD (1.00s)
     d_test.go:32: exit code 1
 `
-	const want = "TestA: needs swap<br>TestA: no reason given<br>TestB/… (2): needs &#91;root]<br>TestC: run it with make chaos<br>the specs: not compiled"
+	const want = "TestA: needs swap<br>TestA: no reason given<br>TestB/… (2): needs &#91;root] for …<br>TestC: run it with make chaos<br>the specs: not compiled"
 	if got := describe(skips(output)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

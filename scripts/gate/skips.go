@@ -18,6 +18,8 @@ var (
 	endedSkipped = regexp.MustCompile(`^\s*--- SKIP: (\S+)`)
 	// leftOut is how scripts report what they cannot run.
 	leftOut = regexp.MustCompile(`^skipped (.+?): (.+)`)
+	// localPath differs between machines and runs, and does not belong in the docs.
+	localPath = regexp.MustCompile(` (/[^/ :]+){3,}`)
 )
 
 // skips counts the skipped tests in a suite's output. The reason is a test's last message.
@@ -35,7 +37,7 @@ func skips(output string) map[skip]int {
 				found = append(found, current)
 			}
 		} else if m := message.FindStringSubmatch(line); m != nil {
-			current.reason = m[1]
+			current.reason = localPath.ReplaceAllString(m[1], " …")
 		} else if m := endedSkipped.FindStringSubmatch(line); m != nil {
 			found = append(found, cmp.Or(tests[m[1]], &skip{test: m[1]}))
 		} else if m := leftOut.FindStringSubmatch(line); m != nil {
