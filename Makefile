@@ -1,32 +1,30 @@
 # `make help` lists the targets.
 
-# Releases are named by their tag, other builds by their commit.
-VERSION    ?= $(or $(shell git describe --tags --match 'v*' --dirty 2>/dev/null),v0.1.0-dev$(addprefix +g,$(shell git describe --always --dirty 2>/dev/null)))
-COMMIT     := $(shell git rev-parse HEAD 2>/dev/null)
-DATE       := $(shell TZ=UTC0 git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd 2>/dev/null)
+# A source archive has no git history; `make source` writes its version into this file.
+-include source.mk
+
+# Releases are named by their tag, other builds by their commit. A repository around the sources is not Skiff's.
+GIT        := $(if $(wildcard .git),git,false)
+VERSION    ?= $(or $(shell $(GIT) describe --tags --match 'v*' --dirty 2>/dev/null),v0.1.0-dev$(addprefix +g,$(shell $(GIT) describe --always --dirty 2>/dev/null)))
+COMMIT     ?= $(shell $(GIT) rev-parse HEAD 2>/dev/null)
+DATE       ?= $(shell TZ=UTC0 $(GIT) log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd 2>/dev/null)
 
 # The address of the code in memory: one page after a multiple of 64 KiB that is not a
-# multiple of 2 MiB. docs/adr/0009-memory-of-the-start.md says why.
+# multiple of 2 MiB. docs/internals/adr/0009-memory-of-the-start.md says why.
 TEXT       := 0x411000
 # As long as a release key, so that tests of upgrades can write theirs into a copy of the executable.
 NO_KEY     := --------------------------------------------------------
-LDFLAGS    := -s -w -funcalign 8 -T $(TEXT) -X skiff/internal/version.Skiff=$(VERSION) -X skiff/internal/version.Commit=$(COMMIT) -X skiff/internal/version.Date=$(DATE) -X skiff/internal/version.ReleaseKey=$(or $(RELEASE_PUBLIC_KEY),$(NO_KEY)) -X skiff/internal/release.URL=$(RELEASES_URL)
-GOBUILD    := scripts/overlay go build -modfile bin/skiff.mod -ldflags '$(LDFLAGS)'
+LINK       := -s -w -funcalign 8 -T $(TEXT) -X skiff/internal/version.Skiff=$(VERSION) -X skiff/internal/version.Commit=$(COMMIT) -X skiff/internal/version.Date=$(DATE) -X skiff/internal/version.ReleaseKey=$(or $(RELEASE_PUBLIC_KEY),$(NO_KEY)) -X skiff/internal/release.URL=$(RELEASES_URL)
+GOBUILD    := scripts/overlay go build -ldflags '$(LINK) $(GO_LDFLAGS)'
 DIST_ARCHS := amd64 arm64 arm riscv64
 
-# These tags exclude parts of libraries; docs/adr/0006-linked-code.md says why.
+# These tags exclude parts of libraries; docs/internals/adr/0006-linked-code.md says why.
 TAGS       := grpcnotrace,hashicorpmetrics,netgo,no_rdt,nri_no_wasm,urfave_cli_no_docs,urfave_cli_no_suggest
-
-# Only these packages, which run for each request or connection, are compiled with inlining; the same ADR has the figures.
-INLINED    := std golang.org/x/... google.golang.org/protobuf/... github.com/hashicorp/... github.com/klauspost/... go.etcd.io/... \
-	k8s.io/api/core/v1 k8s.io/apimachinery/... sigs.k8s.io/json/... sigs.k8s.io/structured-merge-diff/... \
-	skiff/proxy/ingress skiff/scheduler/... skiff/store/... $(addprefix skiff/server/,api fieldmanager registry transcode)
-INLINING   := '-gcflags=all=-dwarf=false -l' $(INLINED:%='-gcflags=%=-dwarf=false')
 
 # Building, linting and testing use the same flags, so that they share the build cache.
 # The executable is stripped, so DWARF is not generated, which makes compiling 14 % faster.
-export GOFLAGS     := -trimpath -buildvcs=false -gcflags=all=-dwarf=false -tags=$(TAGS) $(INLINING) $(GOFLAGS)
-export CGO_ENABLED := 0
+override export GOFLAGS     := -trimpath -buildvcs=false -gcflags=all=-dwarf=false -tags=$(TAGS) $(GOFLAGS)
+override export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 
@@ -35,16 +33,17 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: env
-env: ## print the flags of go for your own commands: eval "$(make env)"
+env: ## print the flags with which your own go commands share the build's cache: eval "$(make env)"
 	@echo "export GOFLAGS=\"$$GOFLAGS\" CGO_ENABLED=$(CGO_ENABLED)"
 
 .PHONY: root
 root:
-	@[ "$$(id -u)" = 0 ] || { echo "this needs root for network namespaces, mounts and cgroups; docs/development.md says how to use sudo" >&2; exit 1; }
+	@[ "$$(id -u)" = 0 ] || { echo "this needs root for network namespaces, mounts and cgroups; docs/internals/development.md says how to use sudo" >&2; exit 1; }
 
+# Only tests and benchmarks wait for the packages that they need.
 .PHONY: deps
 deps:
-	@scripts/deps
+	@scripts/deps $(if $(filter-out build quickstart source,$(MAKECMDGOALS)),,--build)
 
 .PHONY: payload
 payload: deps
@@ -55,11 +54,13 @@ dashboard: deps
 	@scripts/dashboard
 
 .PHONY: build
-build: payload dashboard ## build bin/skiff, one executable without dynamic libraries
-	@scripts/trim-client-go
+build: deps ## build bin/skiff, one executable without dynamic libraries; with RUNC=/usr/sbin/runc, it uses the system's runc
+	@$(MAKE) --no-print-directory -j 2 -o deps payload dashboard
 	$(GOBUILD) -o bin/skiff .
 
+# The best compression takes a minute; the next `make build` catches up on it.
 .PHONY: quickstart
+quickstart: export COMPRESSION := 3
 quickstart: build ## start a cluster with NODES=1 nodes on this machine, and run an example application
 	@QUICKSTART_NODES=$(NODES) scripts/quickstart
 
@@ -71,17 +72,28 @@ check: ## lint and unit tests, without root
 test: root build ## lint, unit, integration and end-to-end tests; needs root
 	@scripts/test
 
-.PHONY: test-all
-test-all: ## all tests, including the slow ones; needs root, takes several hours
-	@scripts/test-all
+.PHONY: gate
+gate: root bin/gate ## all suites that have not passed for these sources, or those of SUITES='conformance-*' that fit into MINUTES=120; needs root
+	@set -f; exec bin/gate -minutes $(or $(MINUTES),0) $(SUITES)
+
+.PHONY: bin/gate
+bin/gate:
+	@go build -o $@ ./scripts/gate
 
 .PHONY: test-fresh
 test-fresh: root ## make check and make test on the last commit, in a new Debian that has nothing but Go; needs root, takes over an hour
-	@scripts/fresh
+	@scripts/fresh '$(RUN)'
+
+.PHONY: test-long
+test-long: root build ## the long forms of tests that make test runs, and tests that need a distribution or wait for minutes; needs root
+	SKIFF_COST=25000 SKIFF_SEQUENCES=1000 SKIFF_FAULTS=30 go test -count=1 -v -timeout 60m -run 'Test(Cost|LikeLibrary|Faults)$$' \
+		./server/api ./server/api/fieldmanager ./store/cluster
+	E2E_RENEWAL=1 go test -count=1 -v -timeout 30m -run 'Test(BehindNAT|LifeOfABox)$$' ./test/e2e ./test/install/systems
+	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -count=1 -v ./results ./cloud
 
 .PHONY: test-race
 test-race: ## test the packages with the most shared memory under the race detector
-	CGO_ENABLED=1 go test -race ./store/... ./scheduler/... ./proxy/... ./server/api ./server/reconcile/... ./agent/kubelet/pod
+	CGO_ENABLED=1 go test -race -v -timeout 30m ./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
 
 .PHONY: test-crash
 test-crash: ## kill the store 200 times, and simulate 200 power failures
@@ -99,7 +111,7 @@ test-resources: build ## end-to-end tests with cgroup v2, swap, huge pages and N
 
 .PHONY: test-kill
 test-kill: build ## kill an agent, a server and the helpers of their containers 24 times while pods are created and deleted; needs root
-	SKIFF_KILL_ROUNDS=24 go test ./test/e2e -run 'TestKilled(Helpers)?$$' -v -timeout 30m
+	SKIFF_KILL_ROUNDS=24 go test ./test/e2e -count=1 -run 'TestKilled(Helpers)?$$' -v -timeout 30m
 
 .PHONY: test-mistakes
 test-mistakes: build ## take COUNT=200 random sequences of an administrator's steps from SEED, PARALLEL=4 at a time, and check that no data is lost; needs root
@@ -115,33 +127,33 @@ test-mistakes-found: build ## show that test-mistakes finds how commit 50e71b87 
 
 .PHONY: chaos
 chaos: build ## inject failures into a server under load, 10 times each: kill, stop, full disk, power failure, wrong clock, slow disk; needs root
-	SKIFF_CHAOS_ROUNDS=10 go test ./test/e2e -run 'TestChaos$$|TestSlowDisk$$' -v -timeout 60m
+	SKIFF_CHAOS_ROUNDS=10 go test ./test/e2e -count=1 -run 'TestChaos$$|TestSlowDisk$$' -v -timeout 60m
 
 .PHONY: chaos-cluster
 chaos-cluster: build ## inject failures into one after the other of three servers under load, for TIME=1h; needs root
-	SKIFF_CHAOS_TIME=$(or $(TIME),1h) go test ./test/e2e -run 'TestClusterChaos$$|TestSlowServer$$' -v -timeout 24h
+	SKIFF_CHAOS_TIME=$(or $(TIME),1h) go test ./test/e2e -count=1 -run 'TestClusterChaos$$|TestSlowServer$$' -v -timeout 24h
 
 .PHONY: test-upgrade
 test-upgrade: build ## rolling upgrade of three servers from an earlier commit, FROM=HEAD~1, to this one; needs root
 	scripts/build-commit $(or $(FROM),HEAD~1) bin/skiff-before
-	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before go test ./test/e2e -run 'TestRollingUpgrade$$' -v
+	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before go test ./test/e2e -count=1 -run 'TestRollingUpgrade$$' -v
 
 .PHONY: bench-upgrade
-bench-upgrade: build ## measure `skiff upgrade` of three servers and two agents under load, for docs/upgrades.md; needs root
+bench-upgrade: build ## measure `skiff upgrade` of three servers and two agents under load, for docs/operations/upgrades.md; needs root
 	SKIFF_MEASURE_UPGRADE=1 go test ./test/e2e -count=1 -run 'TestUpgradeCluster$$' -v
 
 .PHONY: test-install
 test-install: build ## install, reboot, upgrade from an earlier commit, FROM=HEAD~1, and uninstall on several distributions; needs root
 	scripts/build-commit $(or $(FROM),HEAD~1) bin/skiff-before
-	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before SKIFF_DISTRIBUTIONS='$(or $(DISTRIBUTIONS),debian-12 debian-13 debian-12-runit debian-12-sysvinit alpine busybox)' \
+	SKIFF_BEFORE=$(CURDIR)/bin/skiff-before SKIFF_DISTRIBUTIONS='$(or $(DISTRIBUTIONS),debian-12 debian-13 debian-12-runit debian-12-sysvinit busybox-openrc busybox)' \
 		go test -count=1 -timeout 60m -v ./test/install/systems
 
 .PHONY: test-apps
-test-apps: build ## run real applications from the manifests of their charts: all in docs/applications.md, or APPS='redis nginx'; needs root
+test-apps: build ## run real applications from the manifests of their charts: all in docs/guides/applications.md, or APPS='redis nginx'; needs root
 	SKIFF_APPS='$(or $(APPS),all)' go test ./test/apps -count=1 -v -parallel 2 -timeout 2h
 
 .PHONY: test-ecosystem
-test-ecosystem: build ## build and run real operators and tools: all in docs/compatibility.md, or SOFTWARE='helm operator'; needs root
+test-ecosystem: build ## build and run real operators and tools: all in docs/reference/compatibility.md, or SOFTWARE='helm operator'; needs root
 	SKIFF_ECOSYSTEM='$(or $(SOFTWARE),all)' go test ./test/ecosystem -count=1 -v -parallel 2 -timeout 3h
 
 .PHONY: test-gateway
@@ -162,28 +174,38 @@ test-s3: ## test backups to a bucket on a real S3 server, which is built first
 	go test -count=1 -run Bucket -v ./server/backup
 
 .PHONY: oracle
-oracle: ## compare validation, patches, apply, custom resources, admission and scheduling with upstream's code; TEST=TestObjects/pods selects a test
-	@scripts/oracle $(TEST)
+oracle: ## compare validation, patches, apply, custom resources, admission and scheduling with upstream's code; TEST=TestObjects/pods and SKIP select tests
+	@scripts/oracle '$(TEST)' '$(SKIP)'
 
 .PHONY: conformance
-conformance: build ## run upstream's conformance specs on a cluster of two nodes, or its other specs with OTHERS=yes; FOCUS and SKIP select specs, PARALLEL=4, FAMILIES=46 for dual-stack; needs root
-	@scripts/conformance $(if $(OTHERS),--csi)
-	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -run TestSuite -timeout 6h . -focus '$(FOCUS)' -skip-specs '$(SKIP)' $(if $(OTHERS),-others) -parallel-specs $(or $(PARALLEL),4) -families $(or $(FAMILIES),4)
+conformance: build ## run upstream's conformance specs on a cluster of two nodes, or its other specs with OTHERS=yes; FOCUS and SKIP select specs, PARALLEL=4, FAMILIES=46 for dual-stack; PART=others:1/6 checks recorded results; needs root
+	@scripts/conformance $(if $(OTHERS)$(filter-out conformance:%,$(PART)),--csi)
+	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -count=1 -v -run TestSuite -timeout 6h . -part '$(PART)' -focus '$(FOCUS)' -skip-specs '$(SKIP)' $(if $(OTHERS),-others) -parallel-specs $(or $(PARALLEL),4) -families $(or $(FAMILIES),4)
 
 .PHONY: conformance-diff
-conformance-diff: ## compare the last conformance run with docs/conformance.md
+conformance-diff: ## compare the last conformance run with docs/reference/conformance.md
 	@go run -C test/conformance ./report diff
 
 .PHONY: conformance-accept
-conformance-accept: ## write the results of the last conformance run to docs/conformance.md
+conformance-accept: ## write the results of the last conformance run to docs/reference/conformance.md
 	@go run -C test/conformance ./report accept
 
 .PHONY: lint
-lint: ## formatting, vet and staticcheck
+lint: ## formatting, workflows, vet and staticcheck
 	@scripts/lint
 
+.PHONY: licenses
+licenses: ## regenerate the licenses of all that is linked or embedded, after a change of dependencies
+	@scripts/dashboard --libraries
+	go build -C scripts/tools -o $(CURDIR)/bin/licenses ./licenses
+	bin/licenses
+
+.PHONY: vulncheck
+vulncheck: build ## look up skiff and its embedded programs in Go's vulnerability database, or in a copy at GOVULNDB=URL
+	@scripts/vulncheck
+
 .PHONY: fleet
-fleet: build ## measure what up to 1,000 idle agents cost a server, for docs/scale.md; needs root, takes 4 minutes
+fleet: build ## measure what up to 1,000 idle agents cost a server, for docs/reference/scale.md; needs root, takes 4 minutes
 	go test -run XXX -bench Fleet -benchtime 1x -timeout 20m ./test/bench
 
 .PHONY: bench
@@ -193,45 +215,45 @@ bench: build ## benchmark the store, API server, proxy, startup and pods on this
 	go test -run XXX -bench 'PodDelete|Deployment' -benchtime 5x ./test/bench
 
 .PHONY: bench-raftlog
-bench-raftlog: ## compare the Raft log with raft-boltdb and raft-wal, for docs/adr/0025; takes 10 minutes
+bench-raftlog: ## compare the Raft log with raft-boltdb and raft-wal, for docs/internals/adr/0025; takes 10 minutes
 	go test -C test/bench/raftlog -bench . -benchtime 10000x -count 3
 
 .PHONY: bench-peers
-bench-peers: build ## compare Skiff with the upstream components, for docs/benchmarks; PART=nodes, api, scheduling, affinity, extensions, definitions, store or services selects a part; needs root, takes 40 minutes
+bench-peers: build ## compare Skiff with the upstream components, for docs/reference/benchmarks; PART=nodes, api, scheduling, affinity, extensions, definitions, store or services selects a part; needs root, takes 40 minutes
 	@scripts/deps --peers
 	@scripts/peers
 	go test -run XXX -bench 'Beside/$(PART)' -benchtime 1x -timeout 90m ./test/bench
 
 .PHONY: bench-servers
-bench-servers: build ## compare the stores of three servers with three etcd members, for docs/benchmarks, and measure idle servers; needs root, takes 10 minutes
+bench-servers: build ## compare the stores of three servers with three etcd members, for docs/reference/benchmarks, and measure idle servers; needs root, takes 10 minutes
 	@scripts/peers etcd
 	go test -run XXX -bench Servers -benchtime 1x -timeout 60m ./test/bench
 
 .PHONY: failovers
-failovers: build ## measure COUNT=500 failovers under load, for docs/failover.svg; needs root, takes half an hour
-	SKIFF_FAILOVERS=$(or $(COUNT),500) go test ./test/e2e -run 'TestFailovers$$' -v -timeout 3h
+failovers: build ## measure COUNT=500 failovers under load, for docs/pictures/failover.svg; needs root, takes half an hour
+	SKIFF_FAILOVERS=$(or $(COUNT),500) go test ./test/e2e -count=1 -run 'TestFailovers$$' -v -timeout 3h
 
 .PHONY: bench-proxy
-bench-proxy: build ## compare services with kube-proxy in nftables mode, for docs/network.md; needs root, takes 5 minutes
+bench-proxy: build ## compare services with kube-proxy in nftables mode, for docs/guides/networking.md; needs root, takes 5 minutes
 	@scripts/deps --peers
 	@scripts/peers kube-proxy
 	go test -run XXX -bench Proxies -benchtime 1x -timeout 20m ./test/bench
 
 .PHONY: bench-policies
-bench-policies: build ## measure what network policies cost packets, and how soon they apply, for docs/network-policies.md; needs root
+bench-policies: build ## measure what network policies cost packets, and how soon they apply, for docs/guides/network-policies.md; needs root
 	go test -run XXX -bench Policies -benchtime 1x -timeout 20m ./test/bench
 
 .PHONY: bench-ingress
-bench-ingress: build ## compare the ingress proxy with nginx, Caddy and the Traefik in PATH, for docs/adr/0040; needs root, takes 3 minutes
+bench-ingress: build ## compare the ingress proxy with nginx, Caddy and the Traefik in PATH, for docs/internals/adr/0040; needs root, takes 3 minutes
 	@scripts/deps --proxies
 	go test -run XXX -bench Ingress -benchtime 1x -timeout 20m ./test/bench
 
 .PHONY: bench-failover
-bench-failover: build ## measure how fast the address of a load balancer moves to another node, for docs/load-balancers.md; needs root, takes 6 minutes
+bench-failover: build ## measure how fast the address of a load balancer moves to another node, for docs/guides/load-balancers.md; needs root, takes 6 minutes
 	go test -run XXX -bench AddressFailover -benchtime $(or $(COUNT),10)x -timeout 30m ./test/bench
 
 .PHONY: bench-dashboard
-bench-dashboard: build ## measure the dashboard's first view and memory, also with 5,000 pods, for docs/dashboard.md; needs root
+bench-dashboard: build ## measure the dashboard's first view and memory, also with 5,000 pods, for docs/guides/dashboard.md; needs root
 	go test -run XXX -bench Dashboard -benchtime 1x -timeout 20m ./test/e2e
 
 .PHONY: pictures
@@ -247,17 +269,26 @@ dist: ## cross-build dist/skiff-ARCH for amd64, arm64, arm (v7) and riscv64, and
 	@scripts/deps $(DIST_ARCHS)
 	@scripts/payload $(DIST_ARCHS)
 	@scripts/dashboard
-	@scripts/trim-client-go
 	@mkdir -p dist
 	for arch in $(DIST_ARCHS); do GOARCH=$$arch GOARM=7 $(GOBUILD) -o dist/skiff-$$arch . || exit 1; done
 	cd dist && sha256sum $(DIST_ARCHS:%=skiff-%) >SHA256SUMS
 
+.PHONY: source
+source: deps ## pack the last commit with all that it needs into dist/skiff-source.tar.gz, which builds without a network
+	@scripts/source '$(VERSION)' '$(COMMIT)' '$(DATE)' dist/skiff-source.tar.gz
+
+.PHONY: source-check
+source-check: root source ## build that archive as a packager does, and run pods with the system's runc; needs root
+	@scripts/source-check
+
 .PHONY: release
-release: ## make all files of a release in dist/, signed with RELEASE_KEY=FILE; see docs/releasing.md
+release: bin/gate ## make all files of a release in dist/, signed with RELEASE_KEY=FILE, once make gate has passed; without a key, TRIAL=yes does not wait for that
+	@$(if $(RELEASE_KEY),,$(if $(TRIAL),true ||)) bin/gate -check || { echo "there is no release without the gate; make release TRIAL=yes makes one to try, with a throw-away key" >&2; exit 1; }
 	go build -C scripts/release -o $(CURDIR)/bin/release .
-	@bin/release -version '$(VERSION)' -date '$(DATE)' -archs '$(DIST_ARCHS)' -url '$(RELEASES_URL)' -key '$(RELEASE_KEY)' $(MAKE) dist
+	@bin/release -version '$(VERSION)' -date '$(DATE)' -archs '$(DIST_ARCHS)' -url '$(RELEASES_URL)' -key '$(RELEASE_KEY)' $(MAKE) dist source
 
 .PHONY: release-check
+release-check: export TRIAL := yes
 release-check: release ## make the release again in another directory, without the build cache, and compare the files
 	@scripts/release-check RELEASE_KEY='$(abspath $(RELEASE_KEY))'
 

@@ -6,14 +6,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"skiff/internal/apiclient"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/apiclient"
+	"skiff/server/controllers/reconcile"
 )
 
 // registerMetrics registers the metrics of all components at the API server's /metrics.
-// docs/metrics.md lists them.
+// docs/operations/metrics.md lists them.
 func (cp *controlPlane) registerMetrics() error {
-	list := []prometheus.Collector{cp.state.store, cp.tunnels, cp.webhooks, cp.policies, cp.aggregator, cp.users.Metrics(), &cp.schedulerMetrics}
+	list := []prometheus.Collector{cp.state.Store, cp.tunnels, cp.webhooks, cp.policies, cp.aggregator, cp.users.Metrics(), &cp.schedulerMetrics}
 	if cp.backups != nil {
 		list = append(list, cp.backups)
 	}

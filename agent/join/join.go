@@ -1,6 +1,7 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -19,9 +20,10 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/connrotation"
 
-	"skiff/internal/apiclient"
-	"skiff/internal/clusterinfo"
+	"skiff/internal/chans"
+	"skiff/internal/kube/apiclient"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // Config configures a node's membership in a cluster.
@@ -96,10 +98,8 @@ func retryUntilRefused(ctx context.Context, r *outageLog, server string, clock *
 			return fmt.Errorf("join: %w", err)
 		}
 		r.failed(server, err)
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, delay) {
 			return ctx.Err()
-		case <-time.After(delay):
 		}
 	}
 }
@@ -116,9 +116,7 @@ func open(cfg Config) (*NodeIdentity, error) {
 	if cfg.Dial == nil {
 		cfg.Dial = (&net.Dialer{}).DialContext
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	conns := connrotation.NewDialer(connrotation.DialFunc(cfg.Dial))
 	m := &NodeIdentity{
 		conns: conns,
@@ -155,7 +153,7 @@ func (m *NodeIdentity) sameCluster() error {
 	if m.cfg.Token.Hash == "" || slices.Contains(known, m.cfg.Token.Hash) {
 		return nil
 	}
-	return fmt.Errorf("token: it is for another cluster than the one that this box has joined (%s): to move this box there with its volumes, run `skiff rejoin agent --force` with the same --server and --token", m.cfg.Dir)
+	return fmt.Errorf("token: it is for a different cluster than the one this box joined (%s): to move this box there with its volumes, run `skiff rejoin agent --force` with the same --server and --token", m.cfg.Dir)
 }
 
 // hasClientCertificate reports whether the node has a client certificate that servers should
@@ -253,7 +251,7 @@ func (m *NodeIdentity) explain(err error) error {
 }
 
 func refusedToken(t pki.Token) error {
-	return refused("the server rejects the token with the ID %s: it is wrong, has expired or was deleted; create a new one with `skiff token create` on a server", t.ID)
+	return refused("the server rejects the token with the ID %s: it is wrong, has expired or was deleted; create a new one with `skiff token create` on a server. A server's token needs `skiff install server`", t.ID)
 }
 
 // foreignCertificate returns a refusal if err says that the server's certificate was not signed by
@@ -345,9 +343,7 @@ func hostPort(server string) (string, error) {
 		return "", fmt.Errorf("server: %q is not an address like https://HOST:6443", server)
 	}
 	port := u.Port()
-	if port == "" {
-		port = "6443"
-	}
+	port = cmp.Or(port, "6443")
 	return net.JoinHostPort(u.Hostname(), port), nil
 }
 

@@ -17,6 +17,8 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/chans"
+	"skiff/internal/kube/featuregate"
 	"skiff/runtime/cri"
 )
 
@@ -59,12 +61,10 @@ func (r *runtimeMonitor) waitForRuntime(ctx context.Context) error {
 			return nil
 		}
 		if delay == 5*time.Second {
-			warnings.Do(func() { r.log.Warn("the container runtime does not respond", "err", err) })
+			warnings.Do(func() { r.log.Warn("the container runtime is not responding", "err", err) })
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, delay) {
 			return ctx.Err()
-		case <-time.After(delay):
 		}
 	}
 }
@@ -145,20 +145,7 @@ func (r *runtimeMonitor) features(handler string) container.Features {
 	return container.Features{}
 }
 
-// featureGates are the upstream feature gates that nodes declare (KEP-5328). It contains those
-// whose behavior this kubelet implements.
-type featureGates map[string]bool
-
-// Enabled implements types.FeatureGate.
-func (f featureGates) Enabled(key string) bool { return f[key] }
-
-// declaredFeatures returns the node features that pods may require.
+// declaredFeatures returns the node features that pods may require (KEP-5328).
 func declaredFeatures() []string {
-	return nodedeclaredfeatures.DefaultFramework.DiscoverNodeFeatures(&types.NodeConfiguration{FeatureGates: featureGates{
-		"RestartAllContainersOnContainerExits": true,
-		"ExtendWebSocketsToKubelet":            true,
-
-		"InPlacePodLevelResourcesVerticalScaling": true,
-		"InPlacePodVerticalScalingInitContainers": true,
-	}})
+	return nodedeclaredfeatures.DefaultFramework.DiscoverNodeFeatures(&types.NodeConfiguration{FeatureGates: featuregate.Gates{}})
 }

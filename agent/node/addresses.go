@@ -7,7 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"skiff/internal/hostnet"
+	"skiff/internal/chans"
+	"skiff/internal/host/hostnet"
 )
 
 // Addresses holds a node's addresses. Unless the user configured them, they follow the box's
@@ -58,10 +59,7 @@ func (a *Addresses) Notify() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, c := range a.subscribers {
-		select {
-		case c <- struct{}{}:
-		default: // a notification is pending already
-		}
+		chans.Notify(c)
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"skiff/internal/chans"
 )
 
 const (
@@ -44,7 +46,7 @@ func answered(err error) bool {
 // example because the cluster was recreated.
 func explain(err error) error {
 	if unknown := (x509.UnknownAuthorityError{}); errors.As(err, &unknown) {
-		return fmt.Errorf("the server belongs to another cluster than this node; if the cluster was recreated or restored, run `skiff rejoin agent` here with --server and --token, which keeps the volumes: %w", err)
+		return fmt.Errorf("the server belongs to a different cluster than this node; if the cluster was recreated or restored, run `skiff rejoin agent` here with --server and --token, which keeps the volumes: %w", err)
 	}
 	return err
 }
@@ -101,10 +103,8 @@ func (s *serverMonitor) pingUntilUp(up chan struct{}) {
 		delay := s.delay
 		s.delay = min(2*delay, longestPing)
 		s.mu.Unlock()
-		select {
-		case <-s.ctx.Done():
+		if !chans.Sleep(s.ctx, delay/2+rand.N(delay/2+1)) {
 			return
-		case <-time.After(delay/2 + rand.N(delay/2+1)):
 		}
 		ctx, cancel := context.WithTimeout(s.ctx, pingTimeout)
 		err := s.ping(ctx)
@@ -116,12 +116,12 @@ func (s *serverMonitor) pingUntilUp(up chan struct{}) {
 			break
 		}
 		if said.IsZero() || time.Since(said) >= logInterval {
-			s.log.Warn("the API server does not answer; this node continues with the last known state", "since", began.Format(time.RFC3339), "err", explain(err))
+			s.log.Warn("the API server is not responding; this node continues with the last known state", "since", began.Format(time.RFC3339), "err", explain(err))
 			said = time.Now()
 		}
 	}
 	if !said.IsZero() {
-		s.log.Info("the API server answers again", "after", time.Since(began).Round(time.Second).String())
+		s.log.Info("the API server is reachable again", "after", time.Since(began).Round(time.Second).String())
 	}
 	s.mu.Lock()
 	s.up, s.upAt = nil, time.Now()

@@ -17,14 +17,14 @@ import (
 
 	"skiff/internal/cli/install"
 	"skiff/internal/cli/status"
-	"skiff/internal/clusterinfo"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/clusterinfo"
 )
 
 // adminFlags returns the flags of commands that talk to the API server.
 func adminFlags() []cli.Flag {
-	return append([]cli.Flag{configFlag(), dataDirFlag()}, kubeconfigFlags("administrator's kubeconfig (default: KUBECONFIG, or the one of the server in data-dir)")...)
+	return append([]cli.Flag{configFlag(), dataDirFlag()}, kubeconfigFlags("administrator's kubeconfig (default: KUBECONFIG, or that of the server in data-dir)")...)
 }
 
 // adminKubeconfig returns the file with the administrator's credentials, "" if KUBECONFIG names
@@ -110,7 +110,7 @@ func ask(ctx context.Context, request *rest.Request) ([]byte, error) {
 // apiError adds the command to an error, and a hint if the server cannot be reached.
 func apiError(what string, err error) error {
 	if apierrors.ReasonForError(err) == metav1.StatusReasonUnknown {
-		return fmt.Errorf("%s: the server does not answer; is `skiff server` running? %w", what, err)
+		return fmt.Errorf("%s: the server is not responding; is `skiff server` running? %w", what, err)
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }

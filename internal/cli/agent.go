@@ -14,11 +14,11 @@ import (
 
 	"skiff/agent"
 	"skiff/agent/node"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/runstate"
 	"skiff/internal/pki"
-	"skiff/internal/runstate"
 	"skiff/internal/upgrade"
-	"skiff/server/join"
+	"skiff/server/cluster/join"
 )
 
 func agentCommand() *cli.Command {
@@ -99,7 +99,7 @@ func (r agentReporter) Ready(s agent.Summary) {
 	r.state.Ready(runstate.Summary{URL: s.Server, Node: s.Node, ServerDown: s.ServerDown})
 	offline := ""
 	if s.ServerDown {
-		offline = " without the server, which does not answer; if its address has changed, restart once with --server https://HOST:6443"
+		offline = " without the server, which is not responding; if its address has changed, restart once with --server https://HOST:6443"
 	}
 	if !r.terminal {
 		slog.Info("ready"+offline, "node", s.Node, "server", s.Server, "ms", time.Since(started).Milliseconds())

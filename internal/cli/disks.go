@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/mounts"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/mounts"
 )
 
 // usedPaths returns the directories that a server or an agent writes to, any of which may be on a disk of its own. m may
@@ -43,7 +43,7 @@ func followMove(dir string) {
 	}
 	if last, ok := m.LastPlace(dir); ok {
 		if err := install.FollowMove("/", last.Path, dir); err != nil {
-			slog.Warn("cannot record the new place of the data directory; run `skiff install` again", "err", err)
+			slog.Warn("cannot record the new location of the data directory; run `skiff install` again", "err", err)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 
 	"skiff/internal/cli/install"
 	"skiff/proxy/overlay"
-	"skiff/server"
-	"skiff/server/audit"
+	"skiff/server/auth/audit"
+	"skiff/server/config"
 )
 
 // Names of the flags that code refers to more than once.
@@ -116,7 +116,7 @@ func nodeFlags() []cli.Flag {
 		listFlag("node-taint", "taint to register the node with, KEY=VALUE:EFFECT"),
 		stringFlag("cloud-provider", "", "external, if a cloud controller manager initializes this node and sets its addresses (default: none)"),
 		listFlag("volume-dir", "directory for volumes on another disk, which storage classes can select"),
-		stringFlag("volume-trash", "7d", "how long the volumes of deleted claims stay in this node's trash, such as 30d or 12h; 0 erases them at once"),
+		stringFlag("volume-trash", "7d", "how long the volumes of deleted PVCs stay in this node's trash, such as 30d or 12h; 0 erases them at once"),
 		stringFlag("volume-trash-min-free", "", "erase the oldest volumes in the trash early while their disk has less free space than this, such as 10% or 2Gi (default: never)"),
 	}, kubeletFlags())
 }
@@ -139,20 +139,20 @@ func controlPlaneFlags() []cli.Flag {
 		listFlag("runtime-config", "beta API to turn on, such as coordination.k8s.io/v1beta1=true or api/beta=true"),
 		stringFlag("max-requests-inflight", "400", "maximum number of concurrent requests, together with max-mutating-requests-inflight"),
 		stringFlag("max-mutating-requests-inflight", "200", "see max-requests-inflight; priority levels share the sum of both"),
-		stringFlag("namespace-memory", "", "memory that the objects of one namespace may take on a server, such as 512Mi (default: a twelfth of the box's memory, at least 16Mi)"),
+		stringFlag("namespace-memory", "", "memory that the objects of one namespace may use on a server, such as 512Mi (default: a twelfth of the box's memory, at least 16Mi)"),
 		stringFlag("goaway-chance", "0", "fraction of requests after which the client reconnects, so that clients spread over several servers, at most 0.02"),
 		&cli.BoolFlag{Name: "profiling", Usage: "serve profiles of the process at /debug/pprof to administrators", EnvVars: env("profiling")},
 		stringFlag("node-monitor-grace-period", "40s", "how long a node may be unresponsive before it is marked unhealthy, 2s to 1h"),
 		stringFlag("default-not-ready-toleration-seconds", "300", "how long pods stay on a node that is not ready, unless they set a toleration"),
 		stringFlag("default-unreachable-toleration-seconds", "300", "how long pods stay on a node that is unreachable, unless they set a toleration"),
 		&cli.BoolFlag{Name: "disable-agent", Usage: "run only the control plane, without a node", EnvVars: env("disable-agent")},
-		listFlag("ingress-trusted-proxies", "address range of proxies in front of the ingress proxy, which may name the client with X-Forwarded-For or the PROXY protocol"),
+		listFlag("ingress-trusted-proxies", "address range of proxies in front of the ingress proxy, which may pass the client's address in X-Forwarded-For or the PROXY protocol"),
 		stringFlag("acme-email", "", "get certificates for Ingresses with ACME for an account with this address, and accept the CA's terms of service"),
 		stringFlag("acme-server", "", "URL of the ACME directory (default: that of Let's Encrypt)"),
 		stringFlag("acme-ca-file", "", "file with more CAs to verify acme-server and acme-dns-webhook"),
 		stringFlag("acme-dns-webhook", "", "URL of a service that publishes DNS records for ACME, for wildcards and for sites that the internet cannot reach"),
-		listFlag("enable", "optional API to install: "+strings.Join(server.OptionalAPIs, ", ")),
-		listFlag("disable", "component to disable: "+strings.Join(server.Parts, ", ")),
+		listFlag("enable", "optional API to install: "+strings.Join(config.OptionalAPIs, ", ")),
+		listFlag("disable", "component to disable: "+strings.Join(config.Parts, ", ")),
 		stringFlag(flagWriteKubeconfig, defaultKubeconfig, "file to write the administrator's credentials to, with mode 0600"),
 	}
 }
@@ -220,7 +220,7 @@ func serverFlags() []cli.Flag {
 		serverFlag("server of the cluster to join, https://HOST:6443 (default: start a new cluster)"),
 		&cli.BoolFlag{Name: "witness", Usage: "only store state and vote, so that one of two other servers may fail", EnvVars: env("witness")},
 		&cli.BoolFlag{Name: "recover", Usage: "continue as the only server, after all others are permanently lost", EnvVars: env("recover")},
-		listFlag("instead-of", "with --recover: the other half of the cluster that gives way to this server, as a refusal names it"),
+		listFlag("instead-of", "with --recover: the other half of the cluster that gives way to this server, as named in the error message"),
 		listFlag("datastore-endpoint", "member of the etcd cluster that keeps the state, https://HOST:2379 (default: the embedded store)"),
 		stringFlag("datastore-cafile", "", "file with the CA that verifies etcd (default: the system's CAs)"),
 		stringFlag("datastore-certfile", "", "file with the client certificate for etcd"),

@@ -11,8 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/memory"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/memory"
 	"skiff/internal/upgrade"
 	"skiff/internal/version"
 	"skiff/runtime/instance"
@@ -62,7 +62,7 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, run func(contex
 		return err
 	}
 	if err != nil {
-		slog.Warn("the stop before the restart has failed", "err", err)
+		slog.Warn("failed to stop cleanly before the restart", "err", err)
 	}
 	return member.Restart()
 }

@@ -11,11 +11,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 	"skiff/internal/upgrade"
 	"skiff/proxy/overlay"
 	"skiff/server"
-	"skiff/server/authz"
+	"skiff/server/auth/authz"
+	"skiff/server/config"
 	"skiff/server/controllers/ingress"
 	"skiff/server/controllers/ingress/certificates"
 	"skiff/server/encryption"
@@ -27,7 +28,7 @@ func serverCommand() *cli.Command {
 		Usage:     "run a cluster on this box, or join one as another server",
 		UsageText: "skiff server [flags]\nskiff server --server https://HOST:6443 --token TOKEN [flags]",
 		Description: `Without --server, this box starts a new cluster. With --server, it joins the cluster of
-HOST as another server: three servers survive the loss of any one. The token comes from
+HOST as another server, for high availability: three servers survive the loss of any one. The token comes from
 
     skiff token create --role server
 
@@ -79,7 +80,7 @@ func stopInTime(ctx context.Context, patience time.Duration, dir string, run fun
 	case err := <-ended:
 		return err
 	case <-time.After(patience - noteTime):
-		return fmt.Errorf("some parts did not stop within %s; exiting anyway, the next start cleans up%s", patience, noteStuck(dir))
+		return fmt.Errorf("some components did not stop within %s; exiting anyway, the next start cleans up%s", patience, noteStuck(dir))
 	}
 }
 
@@ -131,7 +132,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 			Email: c.String("acme-email"), Server: c.String("acme-server"), CAFile: c.String("acme-ca-file"), DNSWebhook: c.String("acme-dns-webhook"),
 		}},
 		Node: p.node(),
-		NodeLoss: server.NodeLoss{
+		NodeLoss: config.NodeLoss{
 			MonitorGrace: p.duration("node-monitor-grace-period"),
 			NotReady:     p.seconds("default-not-ready-toleration-seconds"),
 			Unreachable:  p.seconds("default-unreachable-toleration-seconds"),
@@ -139,7 +140,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 		Authentication: p.authentication(),
 		Authorization:  authz.Options{File: c.String("authorization-config")},
 		Admission:      p.admission(),
-		API: server.APIConfig{
+		API: config.API{
 			TLS: p.tls(), Profiling: c.Bool("profiling"), GoawayChance: p.fraction("goaway-chance"), RuntimeConfig: p.runtimeConfig(),
 			MaxRequests: p.number("max-requests-inflight"), MaxMutatingRequests: p.number("max-mutating-requests-inflight"), NamespaceMemory: p.namespaceMemory(),
 		},

@@ -17,16 +17,16 @@ import (
 	"skiff/agent/join"
 	"skiff/internal/cli/check"
 	"skiff/internal/cli/status"
-	"skiff/internal/datadir"
+	"skiff/internal/files/datadir"
 )
 
 func statusCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "status",
-		Usage:     "show what runs on this box, what is wrong, and what to do",
+		Usage:     "show what is running on this box, what is wrong, and what to do",
 		UsageText: "skiff status [-o json]",
 		Description: `The exit code is 0 if nothing is wrong, 1 if there are problems, 3 if the server or agent is not running or
-not ready yet, and 4 if only root may know.`,
+not ready yet, and 4 if only root can read the status.`,
 		Flags:  withHiddenSettings(append(adminFlags(), &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output format: json (default: text)"})),
 		Action: runStatus,
 	}
@@ -79,8 +79,10 @@ func runStatus(c *cli.Context) error {
 func statusOptions(c *cli.Context) (status.Options, error) {
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // the report has what matters
 	o := status.Options{Now: time.Now()}
-	if err := loadConfig(c); err != nil && !errors.Is(err, fs.ErrPermission) {
-		o.Misconfigured = err
+	configErr := loadConfig(c)
+	unreadable := errors.Is(configErr, fs.ErrPermission)
+	if !unreadable {
+		o.Misconfigured = configErr
 	}
 	dir, err := filepath.Abs(c.String(flagDataDir))
 	if err != nil {
@@ -95,6 +97,7 @@ func statusOptions(c *cli.Context) (status.Options, error) {
 	planned := serverBox
 	switch o.Instance.Role() {
 	case "":
+		o.Instance.Hidden = o.Instance.Hidden || unreadable // the configuration may name another data directory
 		return o, nil
 	case datadir.Agent:
 		planned, o.Client = agentBox, nodeClient(&o.Instance)

@@ -17,7 +17,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/internal/pki"
-	"skiff/server/join"
+	"skiff/server/cluster/join"
 )
 
 const roles = join.RoleAgent + " or " + join.RoleServer
@@ -127,7 +127,7 @@ func printToken(c *cli.Context, t pki.Token, command string) {
 	case c.Bool("print-join-command"):
 		fmt.Fprintln(c.App.Writer, command)
 	case command != "":
-		fmt.Fprintf(c.App.Writer, "%s\n\nOn the box that is to join:\n\n  %s\n", t, command)
+		fmt.Fprintf(c.App.Writer, "%s\n\nOn the box that you want to add:\n\n  %s\n", t, command)
 	default:
 		fmt.Fprintln(c.App.Writer, t)
 	}

@@ -12,17 +12,19 @@ import (
 	apimachineryversion "k8s.io/apimachinery/pkg/version"
 	"sigs.k8s.io/yaml"
 
+	"skiff/internal/licenses"
+	"skiff/internal/programs"
 	"skiff/internal/version"
-	"skiff/runtime/payload"
 )
 
 func versionCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "version",
 		Usage:     "print the versions of skiff and its embedded components",
-		UsageText: "skiff version [--output json|yaml]",
+		UsageText: "skiff version [--output json|yaml | --licenses]",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output format: json or yaml (default: text)"},
+			&cli.BoolFlag{Name: "licenses", Usage: "print the licenses and notices of everything that skiff contains", DisableDefaultText: true},
 		},
 		Action: printVersion,
 	}
@@ -44,22 +46,24 @@ type program struct {
 	Name string `json:"name"`
 	// Version is the upstream project's version; empty for Skiff's own programs.
 	Version string `json:"version,omitempty"`
-	SHA256  string `json:"sha256"`
+	SHA256  string `json:"sha256,omitempty"`
+	// Path is only set for a program of the box, which a packager has chosen instead of an embedded one.
+	Path string `json:"path,omitempty"`
 }
 
 func readVersions() (versions, error) {
 	v := versions{Skiff: version.Skiff, Kubernetes: version.Info(), Programs: []program{}}
 	// The library appends "+unknown" to its version.
 	v.Containerd, _, _ = strings.Cut(semantic(containerdversion.Version), "+")
-	if payload.Available() != nil {
+	if programs.Available() != nil {
 		return v, nil
 	}
-	entries, err := payload.Entries()
+	entries, err := programs.Entries()
 	if err != nil {
 		return v, fmt.Errorf("version: %w", err)
 	}
 	for _, e := range entries {
-		p := program{Name: e.Name, SHA256: e.SHA256}
+		p := program{Name: e.Name, SHA256: e.SHA256, Path: e.Path}
 		if e.Version != "" {
 			p.Version = semantic(e.Version)
 		}
@@ -72,6 +76,13 @@ func semantic(version string) string { return "v" + strings.TrimPrefix(version, 
 
 func printVersion(c *cli.Context) error {
 	if err := noArguments(c); err != nil {
+		return err
+	}
+	if c.Bool("licenses") {
+		if c.IsSet("output") {
+			return usagef("output: the licenses are only available as text")
+		}
+		_, err := fmt.Fprint(c.App.Writer, licenses.Text, programs.CLibraries())
 		return err
 	}
 	v, err := readVersions()
@@ -109,12 +120,12 @@ func (v versions) write(w io.Writer) error {
 	row("go", strings.TrimPrefix(v.Kubernetes.GoVersion, "go")+" "+v.Kubernetes.Platform)
 	row("containerd", v.Containerd)
 	for _, p := range v.Programs {
-		if p.Version != "" {
-			row(p.Name, p.Version)
+		if text := p.Version + p.Path; text != "" { // it has at most one of them
+			row(p.Name, text)
 		}
 	}
 	if len(v.Programs) == 0 {
-		row("runc, kubectl", "not embedded: "+payload.ErrMissing.Error())
+		row("runc, kubectl", "not embedded: "+programs.ErrMissing.Error())
 	}
 	return table.Flush()
 }

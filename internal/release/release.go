@@ -6,7 +6,7 @@
 //		// There is nothing to verify: no signed files, or an executable that was built without a key.
 //	}
 //
-// docs/releasing.md describes the files, and how the key gets into the executable.
+// docs/internals/releasing.md describes the files, and how the key gets into the executable.
 package release
 
 import (
@@ -43,7 +43,7 @@ var (
 	// ErrNotRelease says that a directory has no signed list of files.
 	ErrNotRelease = errors.New("it has no " + SumsFile + ", so it is not an unpacked release")
 	// ErrNoKey says that this executable was not built for a release.
-	ErrNoKey = errors.New("this executable was built without a release key; use that of a release")
+	ErrNoKey = errors.New("this executable was built without a release key, so it cannot verify releases; upgrade with `skiff install`")
 )
 
 // key returns the key in this executable, "" if there is none. The Makefile puts dashes in its place then,
@@ -108,7 +108,7 @@ func checkSignature(text, signature []byte, key string) error {
 		return fmt.Errorf("%s is damaged (%w); %s", SignatureFile, err, again)
 	}
 	if s.KeyID != public.ID() {
-		return fmt.Errorf("%s was signed with another key than the one in this executable; download the release from its official address", SumsFile)
+		return fmt.Errorf("%s was signed with a different key than the one in this executable; download the release from its official address", SumsFile)
 	}
 	if s.Algorithm != minisign.HashEdDSA || !minisign.Verify(public, text, signature) {
 		return fmt.Errorf("the signature of %s is wrong, so somebody has changed it; download the release from its official address", SumsFile)

@@ -22,12 +22,12 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // fixture is a proxy whose ports 80 and 443 are at free ones.
 type fixture struct {
-	*testing.T
+	testing.TB
 	*server
 	// plain and secure are the addresses of the ports.
 	plain, secure string
@@ -35,8 +35,8 @@ type fixture struct {
 	certificates  []any
 }
 
-func newFixture(t *testing.T) *fixture {
-	f := &fixture{T: t}
+func newFixture(t testing.TB) *fixture {
+	f := &fixture{TB: t}
 	f.server = newServer(Config{Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(func() { cancel(); f.background.Wait(); f.transports.close() })
@@ -160,5 +160,11 @@ func (f *fixture) expect(response string, texts ...string) {
 		if absent, negated := strings.CutPrefix(text, "!"); strings.Contains(response, absent) == negated {
 			f.Errorf("want %q in the response:\n%s", text, response)
 		}
+	}
+}
+
+func (t transports) close() {
+	for _, one := range t {
+		one.CloseIdleConnections()
 	}
 }

@@ -5,7 +5,7 @@
 //	                               └─► TLS, HTTP ─► host ─► route ─► access, redirects, auth ─► endpoint
 //
 // That runs in a process of its own, which has no privileges and outlives Skiff
-// (docs/adr/0060-the-ingress-proxy-is-a-process-without-privileges.md):
+// (docs/internals/adr/0060-the-ingress-proxy-is-a-process-without-privileges.md):
 //
 //	Skiff: Proxy ─► supervisor ── sockets, Secrets, endpoints ──► child ─► server
 //	                           ◄─────── log, statistics ────────
@@ -23,8 +23,9 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/informers"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/chans"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // Config configures a Proxy.
@@ -135,7 +136,7 @@ func (p *Proxy) sliceChanged(obj any, nodesChanged chan<- struct{}) {
 		s.serviceChanged(serviceOf(slice))
 	}
 	if slice.Namespace == ingressconfig.Namespace && ingressconfig.IsNodeSlice(slice.Namespace+"/"+slice.Name) {
-		signal(nodesChanged)
+		chans.Notify(nodesChanged)
 	}
 }
 
@@ -147,12 +148,4 @@ func (p *Proxy) isChosen() bool {
 		}
 	}
 	return false
-}
-
-// signal sends a value unless one is pending.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // origin has the ranges that a client can be in. That is more than one address if a node has masqueraded it.
@@ -38,7 +38,7 @@ func (o origin) passes(access ingressconfig.Access) bool {
 		!slices.ContainsFunc(o, func(p netip.Prefix) bool { return slices.ContainsFunc(access.Denied, p.Overlaps) })
 }
 
-// nodes has what the proxy knows about the addresses behind which nodes hide others (docs/adr/0056-enforced-or-closed.md).
+// nodes has what the proxy knows about the addresses behind which nodes hide others (docs/internals/adr/0056-enforced-or-closed.md).
 type nodes struct {
 	byAddress map[netip.Addr]ingressconfig.Node
 	pods      []netip.Prefix

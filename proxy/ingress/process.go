@@ -19,8 +19,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/confine"
+	"skiff/internal/chans"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/host/confine"
 )
 
 // The files in the directory of a process. It can only write to the output, and only through its descriptor.
@@ -243,12 +244,7 @@ func (p *process) isRetired() bool {
 }
 
 func (p *process) hasExited() bool {
-	select {
-	case <-p.exited:
-		return true
-	default:
-		return false
-	}
+	return chans.IsClosed(p.exited)
 }
 
 // exitsWithin waits for the exit, and reports whether it has come.
@@ -266,7 +262,7 @@ func (p *process) end(grace time.Duration) error {
 	defer p.release()
 	if !p.exitsWithin(grace) {
 		if p.signal(syscall.SIGKILL); !p.exitsWithin(10 * time.Second) {
-			return fmt.Errorf("the process %d does not exit after SIGKILL", p.PID)
+			return fmt.Errorf("process %d did not exit after SIGKILL", p.PID)
 		}
 	}
 	return p.removeFiles()
@@ -283,10 +279,7 @@ func (p *process) removeFiles() error {
 	for _, e := range entries {
 		_ = os.Remove(p.path(e.Name()))
 	}
-	if err := os.Remove(p.dir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return atomicfile.Remove(p.dir)
 }
 
 // output returns the beginning of what the process has written to its standard error, such as a panic.

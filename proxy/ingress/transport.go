@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"skiff/internal/connlimit"
-	"skiff/internal/ingressconfig"
+	"skiff/internal/network/connlimit"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 const (
@@ -45,12 +45,6 @@ func (s *server) newTransports() transports {
 		}
 	}
 	return all
-}
-
-func (t transports) close() {
-	for _, one := range t {
-		one.CloseIdleConnections()
-	}
 }
 
 // send sends a request to an endpoint. It changes the request's URL.

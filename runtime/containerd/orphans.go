@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"slices"
@@ -14,7 +13,8 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"skiff/internal/rmtree"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/rmtree"
 )
 
 // If a daemon is killed while it creates sandboxes, it leaves shims with incomplete bundles and
@@ -103,7 +103,7 @@ func (d *Daemon) removeOrphanedNetNS(ctx context.Context, paths []string) error 
 			errs = append(errs, fmt.Errorf("remove an orphaned network namespace: %w", err))
 			continue
 		}
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.Remove(path); err != nil {
 			errs = append(errs, err)
 		}
 	}

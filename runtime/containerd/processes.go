@@ -13,8 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"skiff/internal/process"
-	"skiff/runtime/payload"
+	"skiff/internal/chans"
+	"skiff/internal/host/process"
+	"skiff/internal/programs"
 )
 
 // shims returns the PIDs of the shims of the daemon at address.
@@ -26,7 +27,7 @@ func shims(address string) ([]int, error) {
 func (l Layout) monitors() ([]int, error) {
 	return findProcesses(func(cmdline []byte) bool {
 		args := strings.Split(string(cmdline), "\x00")
-		return len(args) > 1 && filepath.Base(args[0]) == payload.Monitor && strings.HasPrefix(args[1], l.monitoredBundles()+"/")
+		return len(args) > 1 && filepath.Base(args[0]) == programs.Monitor && strings.HasPrefix(args[1], l.monitoredBundles()+"/")
 	})
 }
 
@@ -104,10 +105,8 @@ func killUntilGone(ctx context.Context, what string, list func() ([]int, error))
 				return fmt.Errorf("kill %s: process %d: %w", what, pid, err)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("kill %s: processes %v do not exit: %w", what, pids, ctx.Err())
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

@@ -1,8 +1,8 @@
 // Package monitor runs the processes of containers so that they outlive skiff, and finds them again
 // after a restart, with their exit codes.
 //
-// Each process has a monitor, a small C program (runtime/payload/monitor) that runs the OCI runtime
-// and then is the process's parent (docs/adr/0033-a-monitor-per-container.md):
+// Each process has a monitor, a small C program (runtime/monitor) that runs the OCI runtime
+// and then is the process's parent (docs/internals/adr/0033-a-monitor-per-container.md):
 //
 //	skiff ◄── socket ──► standby monitor
 //	                       └─ active monitor

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,10 +22,10 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/warning"
 
-	"skiff/internal/imageshare"
-	"skiff/internal/networkpolicy"
-	"skiff/server/audit"
-	"skiff/server/flowcontrol"
+	"skiff/internal/protocol/imageshare"
+	"skiff/internal/protocol/networkpolicy"
+	"skiff/server/api/flowcontrol"
+	"skiff/server/auth/audit"
 	"skiff/server/registry"
 )
 
@@ -136,10 +137,7 @@ func (c *call) finish() {
 	if c.stream != nil {
 		return
 	}
-	code := c.rec.code
-	if code == 0 {
-		code = http.StatusOK
-	}
+	code := cmp.Or(c.rec.code, http.StatusOK)
 	c.auditEnd(code)
 	c.s.metrics.observe(c, code)
 }

@@ -9,11 +9,12 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/managedfields"
+	"k8s.io/utils/ptr"
 
 	"skiff/server/admission"
-	"skiff/server/fieldmanager"
+	"skiff/server/api/fieldmanager"
+	"skiff/server/api/typeconverter"
 	"skiff/server/registry"
-	"skiff/server/typeconverter"
 )
 
 // versions converts a request's object between the versions of its resource. It implements
@@ -183,8 +184,5 @@ func (t *routes) same(e *endpoint) iter.Seq[*endpoint] {
 
 // storedAs returns the resource that res's objects are stored as.
 func storedAs(res *registry.Resource) schema.GroupResource {
-	if res.StoredAs != nil {
-		return *res.StoredAs
-	}
-	return res.GroupResource()
+	return ptr.Deref(res.StoredAs, res.GroupResource())
 }

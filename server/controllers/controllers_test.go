@@ -10,16 +10,16 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/internal/clusterinfo"
+	"skiff/internal/protocol/clusterinfo"
 	"skiff/server/controllers"
 	clusterinfocontroller "skiff/server/controllers/clusterinfopublisher"
 	"skiff/server/controllers/csrapproving"
 	"skiff/server/controllers/kubernetesservice"
 	"skiff/server/controllers/nodeipam"
 	"skiff/server/controllers/nodelifecycle"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/controllertest"
-	"skiff/server/reconcile/events"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/controllertest"
+	"skiff/server/controllers/reconcile/events"
 )
 
 func deps(e controllertest.Env, log *slog.Logger) controllers.Deps {
@@ -60,7 +60,7 @@ func TestLostNode(t *testing.T) {
 }
 
 // TestIdleGoroutines limits the number of goroutines while all controllers are idle. Apart from the
-// informers, only the garbage collector needs any.
+// informers, only the garbage collector needs any, and eight wait for the first object of a resource.
 func TestIdleGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before := runtime.NumGoroutine()
@@ -73,7 +73,7 @@ func TestIdleGoroutines(t *testing.T) {
 		synctest.Wait()
 		idle := runtime.NumGoroutine() - before
 		t.Logf("%d goroutines while idle", idle)
-		if idle > 410 {
+		if idle > 418 {
 			t.Errorf("%d goroutines while idle", idle)
 		}
 		stop()

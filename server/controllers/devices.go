@@ -7,8 +7,8 @@ import (
 	"k8s.io/client-go/tools/record"
 
 	"skiff/server/controllers/devicetainteviction"
+	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/resourceclaim"
-	"skiff/server/reconcile"
 )
 
 func (b *builder) resourceClaims() {
@@ -25,23 +25,19 @@ func (b *builder) deviceTaints() {
 
 // forDevices adds a controller of dynamic resource allocation. It starts with the first object that it may have to look
 // after: a pod with claims, a claim, whose pods may be gone, or a rule, which gets a status
-// (docs/adr/0035-devices-cost-nothing-until-they-are-claimed.md).
+// (docs/internals/adr/0035-devices-cost-nothing-until-they-are-claimed.md).
 func (b *builder) forDevices(name string, build func(record.EventRecorder) (reconcile.Controller, error)) {
 	events := b.events(name)
 	lazy := reconcile.NewLazy(func() ([]reconcile.Controller, error) {
 		c, err := build(events)
 		return []reconcile.Controller{c}, err
 	})
-	b.add(reconcile.Controller{Name: name, Lazy: lazy, Sources: []reconcile.Source{
+	neededBy := []schema.GroupResource{resourcev1.Resource("resourceclaims"), resourcev1.Resource("devicetaintrules")}
+	b.add(reconcile.Controller{Name: name, Lazy: lazy, NeededBy: neededBy, Sources: []reconcile.Source{
 		reconcile.Watch(b.Informers.Pods().Informer(), func(_, pod *corev1.Pod, need func(string)) {
 			if pod != nil && len(pod.Spec.ResourceClaims) > 0 {
 				need(pod.Name)
 			}
 		}),
 	}})
-	b.onSeen(func(r schema.GroupResource) {
-		if r == resourcev1.Resource("resourceclaims") || r == resourcev1.Resource("devicetaintrules") {
-			lazy.Need()
-		}
-	})
 }

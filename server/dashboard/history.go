@@ -19,8 +19,8 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
-	"skiff/internal/resourcemetrics"
-	"skiff/server/adminapi"
+	"skiff/internal/protocol/resourcemetrics"
+	"skiff/server/api/adminapi"
 )
 
 // HistoryPath returns the sum of what some nodes (?node=A&node=B) or pods (?namespace=N&pod=A&pod=B) have used in the last
@@ -94,7 +94,7 @@ func (h *History) authorize(ctx context.Context, resource, namespace string) err
 			return nil
 		}
 	}
-	return apierrors.NewForbidden(what, "", errors.New("the history of their usage needs the permission to list them"))
+	return apierrors.NewForbidden(what, "", errors.New("their usage history requires permission to list them"))
 }
 
 func (h *History) collect(ctx context.Context, asks map[string][]string, latest bool) *Usage {

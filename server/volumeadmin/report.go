@@ -12,8 +12,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/nodeutil"
-	"skiff/internal/volumeapi"
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/volumeapi"
 )
 
 const (
@@ -132,7 +132,7 @@ func (s *Server) askNodes(ctx context.Context) ([]answer, error) {
 		a := &answers[i]
 		a.node = &nodes.Items[i]
 		if c := nodeutil.ReadyCondition(a.node); c == nil || c.Status == corev1.ConditionUnknown {
-			a.err = errors.New("it does not report")
+			a.err = errors.New("it has stopped reporting")
 			continue
 		}
 		group.Go(func() error {

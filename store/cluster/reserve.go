@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"skiff/internal/chans"
 	"skiff/store"
 	"skiff/store/fsm"
 	"skiff/store/prealloc"
@@ -21,7 +22,7 @@ const spareJournals = 2
 // reserve is the disk space that the store's files own beyond their contents: spare journals, room for two snapshots,
 // and room at the end of the state file. It is replenished as it is used. When that fails, the disk counts as full. The
 // store then goes on in the space that it has, for as long as it takes, but the state may hardly grow.
-// docs/adr/0058-a-full-disk.md gives the reasons.
+// docs/internals/adr/0058-a-full-disk.md gives the reasons.
 type reserve struct {
 	// unit is the size of a journal in bytes. All other amounts follow from it.
 	unit int64
@@ -65,10 +66,10 @@ func (s *Store) replenish(entry int) error {
 	}
 	switch {
 	case err == nil:
-		s.log.Info("the store's disk works again")
-		wake(s.snapshotTrigger.signal) // earlier versions cannot read a snapshot in a file that was reused
+		s.log.Info("the store's disk is working again")
+		chans.Notify(s.snapshotTrigger.signal) // earlier versions cannot read a snapshot in a file that was reused
 	case prealloc.IsFull(err):
-		s.log.Error("the store's disk is full: objects can be changed and deleted, but only few can be added", "err", err)
+		s.log.Error("the store's disk is full: objects can be changed and deleted, but only a few can be added", "err", err)
 	default:
 		s.log.Error("the store refuses writes", "err", err)
 	}

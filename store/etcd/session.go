@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"skiff/internal/chans"
 	"skiff/store"
 )
 
@@ -87,7 +88,7 @@ func (s *Store) renew(ctx context.Context) error {
 	case current:
 		return nil
 	case replaced:
-		return errors.New("another server runs with the name of this one")
+		return errors.New("another server is running with this server's name")
 	}
 	return s.announce(ctx)
 }
@@ -121,10 +122,7 @@ func (s *Store) announce(ctx context.Context) error {
 
 // AddressChanged informs the other servers that this one has a new address.
 func (s *Store) AddressChanged() {
-	select {
-	case s.renewNow <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.renewNow)
 }
 
 // hasLeader reports whether the server that the head names still runs.

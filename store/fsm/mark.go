@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skiff/internal/atomicfile"
+	"skiff/internal/files/atomicfile"
 )
 
 // formatVersion is the format version of the state file, the mark and the snapshots.
@@ -70,9 +70,5 @@ func (m *mark) check(path, cluster string) error {
 func (m *mark) trusted(boot string) bool { return m.Clean || m.Boot == boot && boot != "" }
 
 func (m *mark) write(path string) error {
-	b, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteSync(path, append(b, '\n'), 0o600)
+	return atomicfile.WriteJSON(path, m)
 }

@@ -15,7 +15,7 @@ import (
 	chart "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/engine"
 
-	"skiff/internal/helmchart"
+	"skiff/internal/protocol/helmchart"
 )
 
 // examples has an expression for each type with methods that a template can get hold of.
@@ -103,7 +103,7 @@ func TestMethods(t *testing.T) {
 	for typ := range reachableTypes(t) {
 		delete(unused, typ.String())
 		if typ.NumMethod() > 0 && examples[typ.String()] == "" {
-			t.Errorf("templates can call methods of %s: add it to examples, and to chart_names in scripts/payload", typ)
+			t.Errorf("templates can call methods of %s: add it to examples, and to chart_names in scripts/overlay", typ)
 			continue
 		}
 		for method := range typ.Methods() {

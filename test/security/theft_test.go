@@ -33,9 +33,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/internal/pki"
-	"skiff/server"
-	"skiff/server/authn/token"
+	"skiff/server/auth/authn/token"
 	"skiff/server/backup"
+	"skiff/server/cluster/peertls"
 	"skiff/test/e2e/host"
 )
 
@@ -62,14 +62,14 @@ func TestStolenServer(t *testing.T) {
 		}
 		return nil
 	})
-	for flags, why := range map[string]string{"": "server stolen does not answer", "--remove stoeln": "stoeln is not a server"} {
+	for flags, why := range map[string]string{"": "server stolen is not responding", "--remove stoeln": "stoeln is not a server"} {
 		if r := one.Run("skiff", strings.Fields("certificate replace-all "+flags)...); r.Code != 1 || !strings.Contains(r.Stderr, why) {
 			t.Fatalf("replace-all %s: exit code %d\n%s%s", flags, r.Code, r.Stdout, r.Stderr)
 		}
 	}
 
 	said := m.during(func() string { return one.Skiff("certificate", "replace-all", "--remove", "stolen") })
-	if !regexp.MustCompile(`These nodes have not answered: away\b`).MatchString(said) {
+	if !regexp.MustCompile(`These nodes did not respond: away\b`).MatchString(said) {
 		t.Errorf("the node that is off is not named:\n%s", said)
 	}
 	m.isLockedOut(one, said)
@@ -83,7 +83,7 @@ func TestStolenServer(t *testing.T) {
 	})
 }
 
-// TestRestoreAfterTheft takes the steps of docs/operations.md with a backup that has the stolen keys.
+// TestRestoreAfterTheft takes the steps of docs/operations/certificates.md with a backup that has the stolen keys.
 func TestRestoreAfterTheft(t *testing.T) {
 	t.Parallel()
 	lan := host.NewNetwork(t)
@@ -366,7 +366,7 @@ func (m *robber) peer(cert *tls.Certificate) func() error {
 			return err
 		}
 		conf := m.tlsConfig(cert)
-		conf.NextProtos = []string{server.PeerProtocol}
+		conf.NextProtos = []string{peertls.Protocol}
 		conn := tls.Client(raw, conf)
 		defer conn.Close()
 		if err := conn.Handshake(); err != nil {

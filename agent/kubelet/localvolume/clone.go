@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"skiff/agent/kubelet/localvolume/copytree"
-	"skiff/internal/volumeapi"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/protocol/volumeapi"
 )
 
 const (
@@ -60,7 +61,7 @@ func (m *Manager) beginClone(p place, r volumeapi.Request) (*clone, error) {
 	}
 	// No pod could be stopped for what a copy takes.
 	if disk, err := p.dir.space(); m.isHeld(source.live()) || err == nil && m.evictsFor(disk) {
-		return nil, fmt.Errorf("%s is not copied while the disk is full, or while it exceeds its claim after filling the disk", r.Source)
+		return nil, fmt.Errorf("%s is not copied while the disk is full, or while it exceeds its PVC's size after filling the disk", r.Source)
 	}
 	if err := m.create(p, r); err != nil {
 		return nil, err
@@ -90,7 +91,7 @@ func (m *Manager) abandon(p place, c *clone) {
 		return
 	}
 	delete(m.clones, path)
-	if err := errors.Join(erase(c.temp), removeFile(p.recordFile())); err != nil {
+	if err := errors.Join(erase(c.temp), atomicfile.Remove(p.recordFile())); err != nil {
 		m.cfg.Log.Warn("cannot remove an incomplete copy of a volume", "path", c.temp, "err", err)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strings"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/volumeapi"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/protocol/volumeapi"
 )
 
 // Names in a directory for volumes. It may be the root of a disk with other people's files.
@@ -98,12 +98,4 @@ func move(from, to string) error {
 		return err
 	}
 	return errors.Join(atomicfile.SyncDir(filepath.Dir(to)), atomicfile.SyncDir(filepath.Dir(from)))
-}
-
-// removeFile removes a file or an empty directory, if it exists.
-func removeFile(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }

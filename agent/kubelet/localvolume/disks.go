@@ -1,7 +1,6 @@
 package localvolume
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"skiff/internal/atomicfile"
-	"skiff/internal/mounts"
-	"skiff/internal/volumeapi"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/host/mounts"
+	"skiff/internal/protocol/volumeapi"
 )
 
 const (
@@ -64,7 +63,7 @@ func (d *disks) check(dir directory) error {
 		return err
 	}
 	if d.has(dir) && !exists(dir.join(markFile)) {
-		return fmt.Errorf("the volumes in %s are missing, its disk is probably not mounted, or a mount hides them: correct that or, to go on with an empty disk, create the file %s", dir, dir.join(markFile))
+		return fmt.Errorf("the volumes in %s are missing, its disk is probably not mounted, or a mount hides them: correct that or, to continue with an empty disk, create the file %s", dir, dir.join(markFile))
 	}
 	return nil
 }
@@ -101,14 +100,10 @@ func (d *disks) use(dir directory, node string) error {
 	} else if !d.has(dir) {
 		d.Others = append(d.Others, dir)
 	}
-	data, err := json.Marshal(d)
-	if err != nil {
+	if err := atomicfile.WriteJSON(filepath.Join(d.dataDir, disksFile), d); err != nil {
 		return err
 	}
-	if err := atomicfile.WriteSync(filepath.Join(d.dataDir, disksFile), data, 0o600); err != nil {
-		return err
-	}
-	return removeFile(d.main().join(formerDisksFile))
+	return atomicfile.Remove(d.main().join(formerDisksFile))
 }
 
 // CheckMounted returns an error, with a line for each, if directories for volumes cannot be used because

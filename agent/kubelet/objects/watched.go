@@ -16,7 +16,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/memory"
+	"skiff/internal/chans"
+	"skiff/internal/host/memory"
 )
 
 // Watched is a Source with a separate watch for each object. Immutable objects are read once.
@@ -197,10 +198,7 @@ func (w *Watched) follow(ctx context.Context, r ref, e *entry) {
 		if err == nil && time.Since(began) > 10*time.Second {
 			delay = time.Second // the watch ended normally
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(delay):
-		}
+		chans.Sleep(ctx, delay)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/server"
+	"skiff/server/config"
 )
 
 const noEtcd = "there is no etcd: the store is part of the server's process"
@@ -20,7 +20,7 @@ const noEtcd = "there is no etcd: the store is part of the server's process"
 var apiServer = []control{
 	{"1.2.1", "anonymous requests", anonymous},
 	{"1.2.2", "tokens from a file", noFlag("token-auth-file")},
-	{"1.2.3", "external addresses of services", externalIPs},
+	{"1.2.3", "external IPs of Services", externalIPs},
 	{"1.2.4", "the server's client certificate for nodes", certificateFile("apiserver-kubelet-client.pem")},
 	{"1.2.5", "nodes' certificates are verified", nodeCertificate},
 	{"1.2.6", "authorization is on", forbidden},
@@ -37,24 +37,24 @@ var apiServer = []control{
 	{"1.2.17", "days that the audit log is kept", atLeast("audit-log-maxage", 30)},
 	{"1.2.18", "files that the audit log is kept in", atLeast("audit-log-maxbackup", 10)},
 	{"1.2.19", "size of the audit log's files", atLeast("audit-log-maxsize", 100)},
-	{"1.2.20", "time limit of requests", always("requests time out after 60 s, upstream's default")},
-	{"1.2.21", "tokens end with their service account", noFlag("service-account-lookup")},
-	{"1.2.22", "key of service accounts", path("/openid/v1/jwks", "the server publishes its key at %s")},
+	{"1.2.20", "request timeout", always("requests time out after 60 s, upstream's default")},
+	{"1.2.21", "tokens are revoked with their service account", noFlag("service-account-lookup")},
+	{"1.2.22", "service account key", path("/openid/v1/jwks", "the server publishes its key at %s")},
 	{"1.2.23", "certificate for etcd", unlessEtcd(absent(noEtcd))},
 	{"1.2.24", "the server's certificate", serverCertificate},
 	{"1.2.25", "client CA", clientAuthority},
 	{"1.2.26", "etcd's CA", unlessEtcd(absent(noEtcd))},
 	{"1.2.27", "encryption at rest", encrypted},
-	{"1.2.28", "cipher of the encryption", encrypted},
+	{"1.2.28", "encryption cipher", encrypted},
 	{"1.2.29", "ciphers of the API server", apiCiphers},
 	{"1.2.30", "service account tokens are not extended", always("a token is valid for the requested time")},
 }
 
 var controllerManager = []control{
-	{"1.3.1", "limit of terminated pods", always("12500 terminated pods are kept, upstream's default")},
+	{"1.3.1", "limit on terminated pods", always("12500 terminated pods are kept, upstream's default")},
 	{"1.3.2", "profiling", profiling},
 	{"1.3.3", "controllers have their own credentials", absent(inMemory)},
-	{"1.3.4", "key of service accounts", certificateKey},
+	{"1.3.4", "service account key", certificateKey},
 	{"1.3.5", "pods have the server's CA", rootCA},
 	{"1.3.6", "nodes' certificates are renewed automatically", nodeCertificate},
 	{"1.3.7", "address of the controller manager", closed(10257)},
@@ -213,10 +213,10 @@ func auditLog(_ context.Context, t *Target) finding {
 	switch {
 	case err != nil:
 		return unknown(err)
-	case !ok || where == server.NoAuditLog:
+	case !ok || where == config.NoAuditLog:
 		return fail("there is none", "leave out --audit-log-path")
 	case where == "":
-		where = t.in(server.DefaultAuditLog)
+		where = t.in(config.DefaultAuditLog)
 	}
 	return pass("it is written to %s", where)
 }

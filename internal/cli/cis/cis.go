@@ -14,6 +14,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 )
 
@@ -101,17 +102,12 @@ func Print(w io.Writer, results []Result) {
 			fmt.Fprintf(w, "              -> %s\n", r.Do)
 		}
 	}
-	fmt.Fprintf(w, "\n%d passed, %d failed, %d are for you to judge, %d do not apply\n", count[Pass], count[Fail], count[Warn], count[NotApplicable])
+	fmt.Fprintf(w, "\n%d passed, %d failed, %d need manual review, %d do not apply\n", count[Pass], count[Fail], count[Warn], count[NotApplicable])
 }
 
 // Passed reports whether nothing failed.
 func Passed(results []Result) bool {
-	for _, r := range results {
-		if r.Status == Fail {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(results, func(r Result) bool { return r.Status == Fail })
 }
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

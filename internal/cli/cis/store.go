@@ -14,7 +14,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/server"
+	"skiff/server/cluster/peertls"
 	"skiff/store/etcd"
 )
 
@@ -24,9 +24,9 @@ var store = []control{
 	{"2.2", "clients of the store need a certificate", unlessEtcd(peersOnly)},
 	{"2.3", "no self-signed certificates", unlessEtcd(certificateFile("peer.pem"))},
 	{"2.4", "certificate between servers", unlessEtcd(certificateFile("peer.pem"))},
-	{"2.5", "servers need a certificate for each other", unlessEtcd(peersOnly)},
+	{"2.5", "servers authenticate each other with certificates", unlessEtcd(peersOnly)},
 	{"2.6", "no self-signed certificates between servers", unlessEtcd(certificateFile("peer.pem"))},
-	{"2.7", "separate authority for the store", unlessEtcd(ownAuthority)},
+	{"2.7", "separate CA for the store", unlessEtcd(ownAuthority)},
 }
 
 // unlessEtcd makes a control manual if the state is in an external etcd, which this box cannot inspect.
@@ -47,7 +47,7 @@ func peersOnly(ctx context.Context, t *Target) finding {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	dialer := tls.Dialer{Config: &tls.Config{NextProtos: []string{server.PeerProtocol}, InsecureSkipVerify: true}} //nolint:gosec // nothing is sent
+	dialer := tls.Dialer{Config: &tls.Config{NextProtos: []string{peertls.Protocol}, InsecureSkipVerify: true}} //nolint:gosec // nothing is sent
 	conn, err := dialer.DialContext(ctx, "tcp", address)
 	if err == nil {
 		defer conn.Close()

@@ -9,15 +9,18 @@ import (
 	"strings"
 	"time"
 
-	"skiff/internal/datadir"
-	"skiff/internal/runstate"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/runstate"
 	"skiff/internal/version"
-	"skiff/server/membership"
+	"skiff/server/cluster/membership"
 )
 
 // patience is how long a start can go without any progress. On a slow SD card, a step can take more
 // than a minute.
 const patience = 5 * time.Minute
+
+// slow is how long a start may go without progress before the user is pointed to the log.
+const slow = 15 * time.Second
 
 // awaitReady waits until the new version is ready.
 func (i *installation) awaitReady(ctx context.Context) error {
@@ -26,7 +29,7 @@ func (i *installation) awaitReady(ctx context.Context) error {
 		return nil
 	}
 	if now, markerErr := datadir.ReadMarker(i.path(i.DataDir)); i.marker != nil && markerErr == nil && now != nil && !now.UsableBy(i.marker) {
-		return finalError{fmt.Errorf("%w. Skiff %s stays installed, because %s has its format now, which %s cannot read: fix the cause, or restore a backup with %s",
+		return finalError{fmt.Errorf("%w. Skiff %s stays installed, because %s now uses its data format, which %s cannot read: fix the cause, or restore a backup with %s",
 			err, version.Skiff, i.DataDir, i.marker.Skiff, i.marker.Skiff)}
 	}
 	return err
@@ -39,14 +42,17 @@ func (i *installation) follow(ctx context.Context) (err error) {
 	defer cancel()
 	stuck := time.AfterFunc(i.patience(), cancel)
 	defer stuck.Stop()
-	steps := -1
+	steps, progress := -1, time.Now()
 	state, waitErr := runstate.Wait(ctx, i.runDir(), func(s *runstate.State) bool {
 		if s == nil {
 			err = i.notStarted(ctx)
 			return err != nil
 		}
 		if reason := failed(s); reason != "" {
-			err = fmt.Errorf("skiff %s does not start: %s%s", i.Role, reason, i.lastWords())
+			if last := i.lastWords(); !strings.HasSuffix(last, reason) {
+				reason += last
+			}
+			err = fmt.Errorf("skiff %s failed to start: %s", i.Role, reason)
 			return true
 		}
 		if superseded := membership.Superseded(i.path(i.DataDir)); superseded != nil { // it would never be ready
@@ -54,9 +60,12 @@ func (i *installation) follow(ctx context.Context) (err error) {
 			return true
 		}
 		if len(s.Steps) != steps {
-			steps = len(s.Steps)
+			steps, progress = len(s.Steps), time.Now()
 			stuck.Reset(i.patience())
 			i.show.Update(lastStep(s.Steps))
+		} else if !progress.IsZero() && time.Since(progress) > slow {
+			progress = time.Time{}
+			i.show.Note("still waiting" + i.seeLog())
 		}
 		return s.Phase == runstate.Ready
 	})
@@ -87,7 +96,7 @@ func (i *installation) notStarted(ctx context.Context) error {
 	if s, err := runstate.Read(i.runDir()); s != nil || err != nil {
 		return err
 	}
-	return fmt.Errorf("skiff %s does not start%s", i.Role, i.seeLog())
+	return fmt.Errorf("skiff %s failed to start%s", i.Role, i.seeLog())
 }
 
 // seeLog says how to read the log, or what was in it if it will be removed with the service.

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"slices"
 
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
 )
 
 // StopService stops the service, and keeps it from starting when the box boots.
@@ -21,13 +22,13 @@ func (r *Record) Remove(ctx context.Context, system initsystem.System) (notes []
 	var errs []error
 	for _, f := range definition.Files {
 		if slices.Contains(r.Made, f.Path) {
-			errs = append(errs, removeIfExists(r.path(f.Path)))
+			errs = append(errs, atomicfile.Remove(r.path(f.Path)))
 		}
 	}
 	errs = append(errs, system.Reload(ctx, r.Service()))
 	if r.Config != nil {
 		if r.changedByUser(ConfigFile) {
-			notes = append(notes, ConfigFile+" stays, because it existed before the installation, and was changed since")
+			notes = append(notes, ConfigFile+" stays, because it existed before the installation, and has been changed since")
 		} else {
 			errs = append(errs, r.Config.restore(r.path(ConfigFile)))
 		}

@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
-	"skiff/internal/runstate"
+	"skiff/internal/chans"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
+	"skiff/internal/host/runstate"
 )
 
 // register writes the files of the service, and tells the init system about them. Files that the
@@ -67,10 +68,8 @@ func stopService(ctx context.Context, system initsystem.System, s initsystem.Ser
 		if err != nil || owner == nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s does not stop: %w", owner, ctx.Err())
-		case <-time.After(10 * time.Millisecond):
+		if !chans.Sleep(ctx, 10*time.Millisecond) {
+			return fmt.Errorf("%s did not stop: %w", owner, ctx.Err())
 		}
 	}
 }

@@ -18,9 +18,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"skiff/internal/cli/install"
-	"skiff/internal/datadir"
-	"skiff/internal/initsystem"
-	"skiff/internal/runstate"
+	"skiff/internal/files/datadir"
+	"skiff/internal/host/initsystem"
+	"skiff/internal/host/runstate"
 	"skiff/runtime/instance"
 )
 
@@ -116,7 +116,7 @@ func (i *Instance) NotRunning(now time.Time) error {
 func (i *Instance) ended(now time.Time) string {
 	switch s := i.State; {
 	case s == nil:
-		return "nothing has started it since the box has booted"
+		return "nothing has started it since the box booted"
 	case s.Phase == runstate.Stopped:
 		return "it was stopped" + ago(s.Since, now)
 	default:

@@ -14,7 +14,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"skiff/internal/memory"
+	"skiff/internal/chans"
+	"skiff/internal/host/memory"
 )
 
 const (
@@ -51,12 +52,12 @@ func (c *container) Exec(_ context.Context, id string, opts runtime.ExecOpts) (r
 	c.execMu.Lock()
 	defer c.execMu.Unlock()
 	switch {
-	case !isClosed(c.started) || isClosed(c.exited):
+	case !chans.IsClosed(c.started) || chans.IsClosed(c.exited):
 		return nil, fmt.Errorf("cannot exec in a container that is not running: %w", errdefs.ErrFailedPrecondition)
 	case c.execs[id] != nil:
 		return nil, fmt.Errorf("process %s: %w", id, errdefs.ErrAlreadyExists)
 	case len(c.execs) >= fewExecs && int(c.runtime.execs.Load()) >= maxExecs():
-		return nil, fmt.Errorf("the container runs %d commands already, and the node more than %d; end some: %w", len(c.execs), maxExecs(), errdefs.ErrResourceExhausted)
+		return nil, fmt.Errorf("the container is already running %d commands, and the node more than %d; end some: %w", len(c.execs), maxExecs(), errdefs.ErrResourceExhausted)
 	case c.execs == nil:
 		c.execs = map[string]*execProcess{}
 	}
@@ -108,13 +109,20 @@ func (e *execProcess) prepare(specPath string) error {
 	if err := os.Mkdir(e.dir, 0o700); err != nil {
 		return err
 	}
+	if c := e.container; c.runtime.cfg.SystemRunc {
+		var spec specs.Spec
+		if err := readJSON(c.bundle.path(specFile), &spec); err != nil {
+			return err
+		}
+		setHome(e.spec, c.bundle.path(rootfsDir), spec.Mounts)
+	}
 	return writeJSON(specPath, e.spec)
 }
 
 // Kill implements runtime.Process. SIGKILL also ends the children of a command that still runs, which would
 // otherwise pile up if a probe times out each time. runc makes each process the leader of a group.
 func (e *execProcess) Kill(ctx context.Context, signal uint32, all bool) error {
-	if syscall.Signal(signal) == syscall.SIGKILL && isClosed(e.started) && e.process.Kill(ctx, 0, false) == nil {
+	if syscall.Signal(signal) == syscall.SIGKILL && chans.IsClosed(e.started) && e.process.Kill(ctx, 0, false) == nil {
 		if syscall.Kill(-e.pid, syscall.SIGKILL) == nil {
 			return nil
 		}

@@ -7,8 +7,8 @@ import (
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/volumeapi"
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
+	"skiff/internal/protocol/volumeapi"
 	"skiff/scheduler/framework"
 )
 
@@ -63,7 +63,7 @@ func (o *original) isOn(node *corev1.Node) bool {
 }
 
 func (o *original) conflict() string {
-	return fmt.Sprintf("node(s) didn't have the volume of claim %q, which is to be copied", o.claim)
+	return fmt.Sprintf("node(s) didn't have the volume of the source PVC %q", o.claim)
 }
 
 // copies reports whether one of the pod's claims is a copy of the claim that an event is about.

@@ -4,6 +4,7 @@
 package eventratelimit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +19,7 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/lru"
 
-	"skiff/internal/identity"
+	"skiff/internal/kube/identity"
 	"skiff/server/admission"
 )
 
@@ -39,9 +40,7 @@ type limiter struct {
 // New returns the plugin; a nil cfg means the default limits.
 func New(cfg *Configuration, c clock.Clock) *Plugin {
 	p := &Plugin{trusting: cfg == nil}
-	if cfg == nil {
-		cfg = &defaults
-	}
+	cfg = cmp.Or(cfg, &defaults)
 	for _, l := range cfg.Limits {
 		size := int(l.CacheSize)
 		switch {

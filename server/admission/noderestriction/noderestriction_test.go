@@ -31,10 +31,10 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
-	"skiff/server/authz/node"
+	"skiff/server/auth/authz/node"
 )
 
 func meta(ns, name, uid string) metav1.ObjectMeta {
@@ -218,6 +218,7 @@ func TestAdmit(t *testing.T) {
 		"mirror pod with secret":     {create, "pods", mirror(volume(corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "x"}})), nil, `reference secrets`},
 		"mirror pod with config map": {create, "pods", mirror(volume(corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: "x"}}})), nil, `reference configmaps`},
 		"mirror pod with claim":      {create, "pods", mirror(volume(corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "x"}})), nil, `reference persistentvolumeclaims`},
+		"mirror pod with devices":    {create, "pods", mirror(func(p *corev1.Pod) { p.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "x"}} }), nil, `reference resourceclaims`},
 		"mirror pod with token":      {create, "pods", mirror(volume(corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{}}}}})), nil, `reference serviceaccounts (via projected volumes)`},
 		"mirror pod, unknown volume": {create, "pods", mirror(volume(corev1.VolumeSource{})), nil, `error checking mirror pod for API references: unknown volume type for volume  "v"`},
 		"mirror pod with host path":  {create, "pods", mirror(volume(corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{}})), nil, ""},
@@ -255,9 +256,9 @@ func TestAdmit(t *testing.T) {
 		"node with kubelet labels":   {create, "nodes", boxNode(label("node.kubernetes.io/instance-type", "x"), label("kubelet.kubernetes.io/x", "x"), label("topology.kubernetes.io/zone", "z")), nil, ""},
 		"node with reserved label":   {create, "nodes", boxNode(label("node-restriction.kubernetes.io/x", "x"), label("a.k8s.io/y", "y")), nil, `node "box" is not allowed to set the following labels: a.k8s.io/y, node-restriction.kubernetes.io/x`},
 		"role label on create":       {create, "nodes", boxNode(label("node-role.kubernetes.io/control-plane", "")), nil, `is not allowed to set the following labels: node-role.kubernetes.io/control-plane`},
-		"another's hostname":         {create, "nodes", boxNode(label("kubernetes.io/hostname", "bax")), nil, `node "box" is not allowed to have another name than its own as the label kubernetes.io/hostname`},
-		"nobody's hostname, later":   {update, "nodes", boxNode(label("kubernetes.io/hostname", "bix")), boxNode(), `is not allowed to have another name than its own as the label kubernetes.io/hostname`},
-		"hostname by status":         {update, "nodes/status", boxNode(label("kubernetes.io/hostname", "bax")), boxNode(), `is not allowed to have another name than its own as the label kubernetes.io/hostname`},
+		"another's hostname":         {create, "nodes", boxNode(label("kubernetes.io/hostname", "bax")), nil, `node "box" is not allowed to use a name other than its own in the label kubernetes.io/hostname`},
+		"nobody's hostname, later":   {update, "nodes", boxNode(label("kubernetes.io/hostname", "bix")), boxNode(), `is not allowed to use a name other than its own in the label kubernetes.io/hostname`},
+		"hostname by status":         {update, "nodes/status", boxNode(label("kubernetes.io/hostname", "bax")), boxNode(), `is not allowed to use a name other than its own in the label kubernetes.io/hostname`},
 		"own hostname again":         {update, "nodes", boxNode(), boxNode(label("kubernetes.io/hostname", "x")), ""},
 		"what it runs on":            {update, "nodes", boxNode(label("kubernetes.io/arch", "arm64")), boxNode(), ""},
 		"a label to be chosen by":    {update, "nodes", boxNode(label("team", "b")), boxNode(), `is not allowed to modify labels: team`},

@@ -1,6 +1,7 @@
 package noderestriction
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,7 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"skiff/internal/nodeutil"
+	"skiff/internal/kube/nodeutil"
 	"skiff/server/admission"
 	"skiff/server/admission/podrefs"
 )
@@ -143,10 +144,7 @@ func (p *Plugin) evict(w write) error {
 	if !ok {
 		return w.unexpectedType(w.Object)
 	}
-	name := w.Name
-	if name == "" {
-		name = eviction.Name
-	}
+	name := cmp.Or(w.Name, eviction.Name)
 	if name == "" {
 		return w.refuse("could not determine pod from request data")
 	}

@@ -18,8 +18,8 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
 )
 
 const (
@@ -66,7 +66,7 @@ func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result,
 		"requestheader-extra-headers-prefix": `["X-Remote-Extra-"]`,
 	})
 	if err != nil {
-		return reconcile.Result{}, fmt.Errorf("publish config map %s: %w", key, err)
+		return reconcile.Result{}, fmt.Errorf("publish ConfigMap %s: %w", key, err)
 	}
 	return reconcile.Result{}, nil
 }

@@ -15,9 +15,9 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/clusterinfo"
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/internal/protocol/clusterinfo"
+	"skiff/server/controllers/reconcile"
 )
 
 const (
@@ -61,7 +61,7 @@ type reconciler struct {
 // Reconcile implements reconcile.Reconciler.
 func (r *reconciler) Reconcile(ctx context.Context, _ string) (reconcile.Result, error) {
 	if err := r.publish(ctx, r.Info().ConfigMap()); err != nil {
-		return reconcile.Result{}, fmt.Errorf("publish config map %s: %w", key, err)
+		return reconcile.Result{}, fmt.Errorf("publish ConfigMap %s: %w", key, err)
 	}
 	return reconcile.Result{}, nil
 }

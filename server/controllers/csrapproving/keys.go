@@ -13,8 +13,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
 )
 
 // NewKeyController returns the controller that removes the key records of nodes that were deleted
@@ -113,7 +113,7 @@ func (k *keyReconciler) Reconcile(ctx context.Context, name string) (reconcile.R
 	case err == nil:
 		// Only the holder of the recorded key can have recreated the Node.
 		if err := k.records.setNodeUID(ctx, record, node.UID); err != nil {
-			return reconcile.Result{}, fmt.Errorf("set the node UID in config map %s/%s: %w", Namespace, record.Name, err)
+			return reconcile.Result{}, fmt.Errorf("set the node UID in ConfigMap %s/%s: %w", Namespace, record.Name, err)
 		}
 	case !apierrors.IsNotFound(err):
 		return reconcile.Result{}, err

@@ -31,7 +31,8 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
-	"skiff/server/reconcile"
+	"skiff/internal/chans"
+	"skiff/server/controllers/reconcile"
 )
 
 // Config contains the collector's dependencies.
@@ -45,10 +46,7 @@ type Config struct {
 	// Shared contains the process's shared informers by resource.
 	Shared map[schema.GroupVersionResource]cache.SharedIndexInformer
 	// Usage may be nil. Then all custom resources are monitored.
-	Usage Usage
-	// Seen, if not nil, is called for each added or updated object of a resource that is not in Shared.
-	// It lets others learn that a resource is in use without a watch of their own. It must not block.
-	Seen   func(schema.GroupResource)
+	Usage  Usage
 	Events record.EventRecorder
 	Clock  clock.PassiveClock
 	Logger *slog.Logger
@@ -108,13 +106,6 @@ type collector struct {
 	rediscover, used chan struct{}
 }
 
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // resource is a resource found by discovery.
 type resource struct {
 	gvr        schema.GroupVersionResource
@@ -159,7 +150,7 @@ func (c *collector) run(ctx context.Context, enqueue reconcile.Enqueue) error {
 		case <-wake:
 		case <-c.used:
 		case <-c.DiscoveryChanged:
-			signal(c.rediscover)
+			chans.Notify(c.rediscover)
 		case <-c.rediscover:
 			// Definitions come in large numbers. They must not postpone the discovery forever.
 			if !soon {

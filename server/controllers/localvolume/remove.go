@@ -10,10 +10,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/volumeapi"
-	"skiff/internal/volumes"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/nodes"
+	"skiff/internal/kube/volumes"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/nodes"
 )
 
 // A pod that is deleted by force leaves its claim at once, but its containers may need some time to stop. Only after
@@ -109,7 +109,7 @@ func wasBound(v *corev1.PersistentVolume) bool {
 func (r *reconciler) reserve(ctx context.Context, v *corev1.PersistentVolume) error {
 	v.Spec.ClaimRef.UID, v.Spec.ClaimRef.ResourceVersion = "", ""
 	if _, err := r.client.CoreV1().PersistentVolumes().Update(ctx, v, metav1.UpdateOptions{}); err != nil {
-		return fmt.Errorf("keep volume %s for its claim: %w", v.Name, err)
+		return fmt.Errorf("keep volume %s for its PVC: %w", v.Name, err)
 	}
 	return nil
 }

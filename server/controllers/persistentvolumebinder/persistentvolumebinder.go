@@ -11,6 +11,7 @@
 package persistentvolumebinder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -28,11 +29,11 @@ import (
 	"k8s.io/component-helpers/storage/volume"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/internal/volumes"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/expectations"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/informers"
+	"skiff/internal/kube/volumes"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/expectations"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 type reconciler struct {
@@ -107,10 +108,7 @@ func get[T any](ix cache.Indexer, key string) *T {
 func claimKey(ref *corev1.ObjectReference) string { return ref.Namespace + "/" + ref.Name }
 
 func (r *reconciler) onClaim(old, new *corev1.PersistentVolumeClaim, enqueue func(string)) {
-	c := new
-	if c == nil {
-		c = old
-	}
+	c := cmp.Or(new, old)
 	enqueue(reconcile.Key(c))
 	if new != nil && (old == nil || old.Spec.VolumeName == new.Spec.VolumeName) {
 		return
@@ -128,9 +126,7 @@ func (r *reconciler) onVolume(old, new *corev1.PersistentVolume, enqueue func(st
 			enqueue(claimKey(v.Spec.ClaimRef))
 		}
 	}
-	if new == nil {
-		new = old
-	}
+	new = cmp.Or(new, old)
 	enqueue(new.Name)
 	r.enqueuePending(requesting(new.Name), enqueue)
 }
@@ -151,9 +147,7 @@ func (r *reconciler) onPod(old, new *corev1.Pod, enqueue func(string)) {
 	if old == nil {
 		r.enqueueClaims(new, enqueue)
 	}
-	if new == nil {
-		new = old
-	}
+	new = cmp.Or(new, old)
 	if name, ok := recycledBy(new); ok {
 		enqueue(name)
 	}

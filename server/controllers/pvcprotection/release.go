@@ -11,9 +11,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/component-helpers/storage/ephemeral"
 
-	"skiff/internal/volumes"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/volumes"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // release removes the finalizer from the deleted claims of a namespace that no pod uses.
@@ -34,7 +34,7 @@ func (r *reconciler) release(ctx context.Context, namespace string) error {
 	// A pod that was just scheduled may be missing in the cache.
 	live, err := r.client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return fmt.Errorf("list the pods that may use deleted claims: %w", err)
+		return fmt.Errorf("list the pods that may use deleted PVCs: %w", err)
 	}
 	var errs []error
 	for _, c := range deleted {

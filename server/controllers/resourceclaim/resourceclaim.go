@@ -4,6 +4,7 @@
 package resourceclaim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -17,9 +18,9 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
-	"skiff/internal/informers"
-	"skiff/server/reconcile"
-	"skiff/server/reconcile/pods"
+	"skiff/internal/kube/informers"
+	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 const (
@@ -51,9 +52,7 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 			reconcile.Watch(pod, onPod),
 			reconcile.For(claims.Informer()),
 			reconcile.Watch(claims.Informer(), func(old, new *resourcev1.ResourceClaim, enqueue func(string)) {
-				if new == nil {
-					new = old
-				}
+				new = cmp.Or(new, old)
 				enqueuePods(byClaim, reconcile.Key(new), enqueue)
 			}),
 			reconcile.Watch(templates.Informer(), func(old, new *resourcev1.ResourceClaimTemplate, enqueue func(string)) {

@@ -10,8 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/server/reconcile/history"
-	"skiff/server/reconcile/pods"
+	"skiff/server/controllers/reconcile/history"
+	"skiff/server/controllers/reconcile/pods"
 )
 
 // parentNameAndOrdinal splits a pod's name into the StatefulSet's name and the ordinal. The ordinal
@@ -63,10 +63,7 @@ func (p *plan) newPod(n int) (*corev1.Pod, error) {
 }
 
 func (p *plan) updateIdentity(pod *corev1.Pod) {
-	if pod.Labels == nil {
-		pod.Labels = map[string]string{}
-	}
-	pod.Labels[appsv1.StatefulSetPodNameLabel] = pod.Name
+	metav1.SetMetaDataLabel(&pod.ObjectMeta, appsv1.StatefulSetPodNameLabel, pod.Name)
 	pod.Labels[appsv1.PodIndexLabel] = strconv.Itoa(ordinal(pod))
 }
 

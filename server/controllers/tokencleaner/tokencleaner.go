@@ -12,9 +12,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
-	"skiff/internal/informers"
-	"skiff/server/join"
-	"skiff/server/reconcile"
+	"skiff/internal/kube/informers"
+	"skiff/server/cluster/join"
+	"skiff/server/controllers/reconcile"
 )
 
 // New returns the controller. Its keys are those of Secrets. It watches only join tokens, so that
@@ -42,11 +42,8 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 		return reconcile.Result{}, err
 	}
 	s, err := r.secrets.Secrets(namespace).Get(name)
-	if apierrors.IsNotFound(err) {
-		return reconcile.Result{}, nil
-	}
 	if err != nil {
-		return reconcile.Result{}, err
+		return reconcile.Result{}, reconcile.IgnoreNotFound(err)
 	}
 	at, err := join.Expiration(s)
 	if err != nil || at.IsZero() {

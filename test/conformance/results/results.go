@@ -3,7 +3,7 @@
 //
 //	run, err := results.Read(report)      // of ginkgo --json-report
 //	run.Summarize(os.Stdout)
-//	page, err := results.ParsePage(text)  // docs/conformance.md
+//	page, err := results.ParsePage(text)  // docs/reference/conformance.md
 //	regressions := page.Specs.Compare(run)
 package results
 
@@ -100,7 +100,7 @@ const outOfTime = "A suite timeout occurred"
 const noDefinition = "Unexpected error while creating CustomResourceDefinition"
 
 func read(r *types.SpecReport) Spec {
-	s := Spec{Name: r.FullText(), State: Missing}
+	s := Spec{Name: strings.TrimSpace(r.FullText()), State: Missing}
 	switch {
 	case r.State == types.SpecStateInterrupted, strings.HasPrefix(r.Failure.Message, outOfTime):
 		return s // the result is unknown

@@ -22,7 +22,7 @@ import (
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/volume"
 	"skiff/agent/kubelet/volume/iscsi/initiator"
-	"skiff/internal/volumes"
+	"skiff/internal/kube/volumes"
 )
 
 const mountName = "mount"
@@ -188,7 +188,7 @@ func (d *Driver) TearDown(ctx context.Context, dir string) error {
 		}
 	}
 	if !written {
-		d.cfg.Log.Warn("an iSCSI target does not answer, so changes to a volume are lost", "volume", filepath.Base(dir))
+		d.cfg.Log.Warn("an iSCSI target is not responding, so changes to a volume are lost", "volume", filepath.Base(dir))
 	}
 	if !sessionUsed {
 		if err := d.cfg.Sessions.Logout(ctx, r.Session); err != nil {

@@ -16,9 +16,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"skiff/internal/ingressconfig"
 	"skiff/internal/pki"
-	"skiff/server/reconcile"
+	"skiff/internal/protocol/ingressconfig"
+	"skiff/server/controllers/reconcile"
 )
 
 // CASecret is the TLS Secret with the CA for hosts. It is created when it is first needed, and users can replace it. It is
@@ -87,7 +87,7 @@ func (i *Issuer) issue(ctx context.Context, host string, r *Request, ca *tls.Cer
 		return nil // the cache is stale; its update triggers the controller
 	} else if err == nil && !i.ACME.applies(host, r) {
 		i.Events.Eventf(&r.Object, corev1.EventTypeNormal, "CertificateIssued",
-			"%s gets a certificate from the cluster's own CA (%s/%s), because its secretName is missing or not usable%s", host, ingressconfig.Namespace, CASecret, i.ACME.obstacle(host, r))
+			"%s gets a certificate from the cluster's own CA (%s/%s), because it has no TLS Secret that covers this host%s", host, ingressconfig.Namespace, CASecret, i.ACME.obstacle(host, r))
 	}
 	return err
 }

@@ -12,7 +12,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/utils/ptr"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // legacyClassAnnotation specified the class before there was a field for it.
@@ -210,10 +210,7 @@ func (i *ingress) addPath(host string, path networkingv1.HTTPIngressPath) {
 	if i.draft.isFull() {
 		return
 	}
-	value := path.Path
-	if value == "" {
-		value = "/"
-	}
+	value := cmp.Or(path.Path, "/")
 	m := ingressconfig.Match{Path: ingressconfig.Condition{Type: ingressconfig.StringPrefix, Value: value}, Rank: len(value)}
 	switch pathType := ptr.Deref(path.PathType, networkingv1.PathTypeImplementationSpecific); {
 	case pathType == networkingv1.PathTypeExact:
@@ -286,7 +283,7 @@ func (i *ingress) claim(p hostPath, what string) bool {
 	if taken && p.host == "" && first.Namespace != i.GetNamespace() && len(i.spec.TLS) > 0 {
 		return true // for the hosts of its certificates, which the older one does not get
 	} else if taken {
-		i.warn(i.object, "PathConflict", "Ignoring %s, because the %s has it already", what, first)
+		i.warn(i.object, "PathConflict", "Ignoring %s, because the %s already has it", what, first)
 		return false
 	}
 	i.paths[p], i.claimed = i.source(), append(i.claimed, p)
@@ -313,7 +310,7 @@ func (i *ingress) backendOf(from *networkingv1.IngressBackend) ingressconfig.Bac
 		b, err = i.backend(i.GetNamespace(), s.Name, s.Port.Name, s.Port.Number)
 	}
 	if err != nil {
-		i.warn(i.object, "BackendNotFound", "Requests get the status 503, because %v", err)
+		i.warn(i.object, "BackendNotFound", "Requests get status 503, because %v", err)
 		return ingressconfig.Backend{Weight: 1, Error: errorOf(http.StatusServiceUnavailable, err)}
 	}
 	b.Error = i.close(i.object, i.checkBackend(b))

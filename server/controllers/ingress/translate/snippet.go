@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"skiff/internal/ingressconfig"
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // maxSnippet is in bytes. Each route of an Ingress has a copy of the headers.
@@ -45,7 +45,7 @@ func parseSnippet(text string) (directives [][]string, err error) {
 		}
 	}
 	if len(words) > 0 {
-		return directives, errors.New("lacks a semicolon at its end")
+		return directives, errors.New("does not end with a semicolon")
 	}
 	return directives, nil
 }

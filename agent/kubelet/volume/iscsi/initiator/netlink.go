@@ -15,6 +15,8 @@ import (
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/chans"
 )
 
 // Messages of the kernel's include/scsi/iscsi_if.h: requests, and events of the kernel.
@@ -168,10 +170,7 @@ func (k *kernel) dispatch(kind uint32, data []byte) {
 }
 
 func (e *events) fail() {
-	select {
-	case e.failed <- struct{}{}:
-	default:
-	}
+	chans.Notify(e.failed)
 }
 
 func (k *kernel) failAll() {
@@ -239,7 +238,7 @@ func (k *kernel) request(kind uint32, payload []byte, arguments ...any) ([]byte,
 		case <-k.closed:
 			return nil, errors.New("the connection to the kernel's iSCSI initiator is closed")
 		case <-timeout:
-			return nil, errors.New("the kernel's iSCSI initiator does not answer")
+			return nil, errors.New("the kernel's iSCSI initiator is not responding")
 		}
 	}
 }
@@ -322,6 +321,6 @@ func (k *kernel) exchange(ctx context.Context, session uint32, e *events, header
 	case <-e.failed:
 		return nil, errors.New("the target has closed the connection")
 	case <-ctx.Done():
-		return nil, fmt.Errorf("the target does not answer: %w", ctx.Err())
+		return nil, fmt.Errorf("the target is not responding: %w", ctx.Err())
 	}
 }
