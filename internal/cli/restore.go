@@ -235,7 +235,7 @@ func (r *restore) steps() (steps []string) {
 	}
 	if r.aside == "" {
 		steps = append(steps, "Import the images that no registry has, because backups contain none: skiff images import FILE",
-			"Copy the data of this box's volumes, which backups do not contain either, to "+filepath.Join(r.dir, "volumes")+", or to where it was")
+			"Backups contain no volume data. Copy back only the volumes that this box lacks, to "+filepath.Join(r.dir, "volumes")+" or to where they were; those that are here may be newer")
 	}
 	if at, err := netip.ParseAddrPort(r.contents.Header.Address); err == nil && r.node == r.contents.Header.Node && hostnet.CheckOwn("", at.Addr()) != nil {
 		if now, err := (hostnet.Selector{}).Find(); err == nil {

@@ -100,7 +100,7 @@ func (r *Report) unmatched() (list []volumeapi.Problem) {
 		case Missing:
 			list = append(list, volumeapi.Problem{
 				What: fmt.Sprintf("node %s cannot find the data of PVC %s, which was created in %s", v.Node, v.ClaimKey(), v.Path),
-				Do:   "mount its disk, copy it back from your own backup, add its parent directory to the node's volume-dir, or move it into one; if you have moved the data directory, keep the old one until then",
+				Do:   "mount its disk, add its parent directory to the node's volume-dir, or move it into one; if you have moved the data directory, keep the old one until then. Only if the data is lost, copy it back from your own backup",
 			})
 		}
 	}
