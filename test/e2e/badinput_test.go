@@ -82,11 +82,12 @@ func TestNotRoot(t *testing.T) {
 	h := host.New(t, host.Config{})
 	h.Start()
 	binary := readableCopy(t, h.Binary)
+	config := os.DevNull
 	run := func(args ...string) host.Result {
 		t.Helper()
 		cmd := h.Command(t.Context(), "setpriv", append([]string{"--reuid=65534", "--regid=65534", "--clear-groups", binary}, args...)...)
 		cmd.Dir = "/"
-		cmd.Env = append(cmd.Env, "SKIFF_CONFIG=/dev/null", "HOME="+filepath.Dir(binary)+"/home")
+		cmd.Env = append(cmd.Env, "SKIFF_CONFIG="+config, "HOME="+filepath.Dir(binary)+"/home")
 		return h.Finish(cmd)
 	}
 	refused(t, run("server"), 1, `^skiff: skiff server needs root, .*; run it with sudo$`)
@@ -97,6 +98,14 @@ func TestNotRoot(t *testing.T) {
 	}
 	if r := run("check", "--data-dir", h.DataDir); r.Code != 1 || !strings.Contains(r.Stdout, "root") {
 		t.Errorf("check without root: code %d, %s%s", r.Code, r.Stdout, r.Stderr)
+	}
+	// A configuration that only root can read may name another data directory.
+	config = filepath.Join(filepath.Dir(binary), "config.yaml")
+	if err := os.WriteFile(config, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := run("status", "--data-dir", config+".d"); r.Code != 4 || strings.Contains(r.Stdout, "no server") {
+		t.Errorf("status with an unreadable configuration: code %d, %s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	h.Kubectl("get", "nodes")
 }

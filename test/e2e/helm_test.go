@@ -206,6 +206,8 @@ func testChartFailures(c charts) {
 		"index.yaml":       {Data: []byte("entries:\n  app:\n  - {version: 4.0.0, urls: [app.tgz]}\n")},
 		"app.tgz":          {Data: []byte(packChart(c.t, "4.0.0"))},
 	}))
+	c.apply(c.manifest(strings.Replace(staticChart, "charts/app-1.tgz", "../api/v1/secrets", 1)))
+	c.awaitStatus("InvalidChart: spec.chart must name a file in the directory static")
 	c.apply(c.manifest(repo + "/login"))
 	c.awaitStatus("this is not the index of a chart repository")
 	c.apply(c.manifest(repo + ", timeout: 500ms, backOffLimit: 0, set: {endless: 'true'}"))

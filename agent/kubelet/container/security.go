@@ -92,7 +92,7 @@ func (n *Node) security(pod *corev1.Pod, c *corev1.Container, uid *int64, userna
 		RunAsGroup:       int64Value(sc.RunAsGroup),
 	}
 	if sc.Capabilities != nil {
-		out.Capabilities = &runtimeapi.Capability{AddCapabilities: words(sc.Capabilities.Add), DropCapabilities: words(sc.Capabilities.Drop)}
+		out.Capabilities = &runtimeapi.Capability{AddCapabilities: texts.Plain(sc.Capabilities.Add), DropCapabilities: texts.Plain(sc.Capabilities.Drop)}
 	}
 	if out.RunAsUser == nil {
 		out.RunAsUser = int64Value(uid)
@@ -215,10 +215,6 @@ func int64Value(v *int64) *runtimeapi.Int64Value {
 		return nil
 	}
 	return &runtimeapi.Int64Value{Value: *v}
-}
-
-func words[T ~string](in []T) []string {
-	return texts.Plain(in)
 }
 
 var readonlyPaths = []string{"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"}

@@ -46,7 +46,7 @@ type box struct {
 func newBox(t *testing.T) *box {
 	b := &box{T: t, root: t.TempDir()}
 	b.system = &initsystemtest.Fake{Root: b.root, Run: b.serve}
-	b.options = Options{Role: datadir.Server, DataDir: dataDir, System: b.system, Root: b.root, Patience: time.Minute, UndoStart: func(context.Context) error {
+	b.options = Options{Role: datadir.Server, DataDir: dataDir, System: b.system, Root: b.root, UndoStart: func(context.Context) error {
 		return errors.Join(os.RemoveAll(b.path(dataDir)), os.Remove(b.path("/var/lib")), os.Remove(b.path("/var")), os.RemoveAll(b.path("/run")))
 	}}
 	b.write("/etc/hostname", "box\n")
@@ -366,6 +366,16 @@ func TestStillStarting(t *testing.T) {
 	}
 	if is, _ := b.system.Status(t.Context(), initsystem.Service{Role: datadir.Server}); !is.Running || !slices.Equal(b.started(), []string{"v1"}) {
 		t.Errorf("the service: %+v, started %q", is, b.started())
+	}
+}
+
+// TestSlowStart checks that a user who waits for a start is told where its log is, once.
+func TestSlowStart(t *testing.T) {
+	b := newBox(t)
+	b.slow = "v1"
+	_, err := b.install("v1", func(o *Options) { o.Patience = 3 * time.Second })
+	if want := []string{"still waiting; see its log: fake log skiff"}; err == nil || !slices.Equal(b.notes, want) {
+		t.Errorf("error %v, notes %q, want %q", err, b.notes, want)
 	}
 }
 

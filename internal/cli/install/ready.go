@@ -16,11 +16,8 @@ import (
 )
 
 // patience is how long a start can go without any progress. On a slow SD card, a step can take more
-// than a minute.
+// than a minute. After a twentieth of it, the user is pointed to the log.
 const patience = 5 * time.Minute
-
-// slow is how long a start may go without progress before the user is pointed to the log.
-const slow = 15 * time.Second
 
 // awaitReady waits until the new version is ready.
 func (i *installation) awaitReady(ctx context.Context) error {
@@ -63,7 +60,7 @@ func (i *installation) follow(ctx context.Context) (err error) {
 			steps, progress = len(s.Steps), time.Now()
 			stuck.Reset(i.patience())
 			i.show.Update(lastStep(s.Steps))
-		} else if !progress.IsZero() && time.Since(progress) > slow {
+		} else if !progress.IsZero() && time.Since(progress) > i.patience()/20 {
 			progress = time.Time{}
 			i.show.Note("still waiting" + i.seeLog())
 		}

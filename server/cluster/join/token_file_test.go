@@ -143,4 +143,8 @@ func TestOtherClustersToken(t *testing.T) {
 	if again := keep(t, dir, p, ""); again != made {
 		t.Errorf("got token %s, want %s", again, made)
 	}
+	other.DataDir = t.TempDir() // a new server, which was probably meant to join
+	if _, err := other.Keep(p.Server); err == nil || !strings.HasSuffix(err.Error(), "to join that cluster, add --server") {
+		t.Errorf("on a new server: error %v", err)
+	}
 }

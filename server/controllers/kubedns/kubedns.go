@@ -25,6 +25,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"skiff/internal/kube/informers"
+	"skiff/internal/texts"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/reconcile/services"
 )
@@ -86,7 +87,7 @@ func (r *reconciler) service(ctx context.Context) error {
 			return nil // belongs to the user's own DNS
 		}
 		return r.remove(ctx, have)
-	case !slices.Equal(have.Spec.ClusterIPs, addressStrings(r.addresses)): // the field is immutable
+	case !slices.Equal(have.Spec.ClusterIPs, texts.Of(r.addresses)): // the field is immutable
 		if err := r.remove(ctx, have); err != nil {
 			return err
 		}
@@ -112,7 +113,7 @@ func (r *reconciler) addressHolder() error {
 		return err
 	}
 	for _, s := range all {
-		for _, ip := range addressStrings(r.addresses) {
+		for _, ip := range texts.Of(r.addresses) {
 			if slices.Contains(s.Spec.ClusterIPs, ip) {
 				return fmt.Errorf("service %s/%s uses the address %s: recreate it with another address, or configure another address for the cluster DNS (cluster-dns)", s.Namespace, s.Name, ip)
 			}

@@ -36,7 +36,7 @@ func service(addresses []netip.Addr) *corev1.Service {
 		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: Name, Labels: wellKnown},
 		Spec: corev1.ServiceSpec{
 			Type: corev1.ServiceTypeClusterIP, Ports: ports(), SessionAffinity: corev1.ServiceAffinityNone,
-			ClusterIP: addresses[0].String(), ClusterIPs: addressStrings(addresses), IPFamilyPolicy: ptr.To(corev1.IPFamilyPolicySingleStack),
+			ClusterIP: addresses[0].String(), ClusterIPs: texts.Of(addresses), IPFamilyPolicy: ptr.To(corev1.IPFamilyPolicySingleStack),
 		},
 	}
 	for _, a := range addresses {
@@ -86,7 +86,3 @@ func addressType(a netip.Addr) discoveryv1.AddressType {
 }
 
 func sliceName(a netip.Addr) string { return Name + "-" + strings.ToLower(string(addressType(a))) }
-
-func addressStrings(addresses []netip.Addr) []string {
-	return texts.Of(addresses)
-}
