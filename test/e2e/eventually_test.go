@@ -1,9 +1,12 @@
 package e2e
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
+	"skiff/test/e2e/host"
 	"skiff/test/script"
 )
 
@@ -21,5 +24,16 @@ func eventually(t *testing.T, wanted string, check func() error) {
 		if time.Since(begin) > eventualTimeout {
 			t.Fatalf("timeout after %s: %s: %v", eventualTimeout, wanted, err)
 		}
+	}
+}
+
+// createsConfigMap returns a check that a server accepts a write. An attempt that fails during an election
+// may still have been committed, so the next one can find the ConfigMap there.
+func createsConfigMap(h *host.Host, args ...string) func() error {
+	return func() error {
+		if r := h.Run("kubectl", append([]string{"create", "configmap"}, args...)...); r.Code != 0 && !strings.Contains(r.Stderr, "already exists") {
+			return errors.New(r.Stderr)
+		}
+		return nil
 	}
 }

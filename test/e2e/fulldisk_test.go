@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -75,12 +74,7 @@ func TestFullLeader(t *testing.T) {
 	big := "--from-literal=value=" + strings.Repeat("x", 100<<10)
 	for i := range 60 {
 		name := fmt.Sprint("late-", i)
-		eventually(t, "the cluster accepts writes", func() error {
-			if r := others[0].Run("kubectl", "create", "configmap", name, big); r.Code != 0 && !strings.Contains(r.Stderr, "already exists") {
-				return errors.New(r.Stderr)
-			}
-			return nil
-		})
+		eventually(t, "the cluster accepts writes", createsConfigMap(others[0], name, big))
 	}
 	if err := logged(leader, "transferring leadership to another server, because this server's disk is full"); err != nil {
 		t.Error(err)

@@ -49,12 +49,7 @@ func TestMinority(t *testing.T) {
 	for _, h := range c.servers[1:] {
 		h.Plug()
 	}
-	eventually(t, "writes continue", func() error {
-		if r := one.Run("kubectl", "create", "configmap", "y"); r.Code != 0 {
-			return errors.New(r.Stderr)
-		}
-		return nil
-	})
+	eventually(t, "writes continue", createsConfigMap(one, "y"))
 	one.Kubectl("wait", "--for=condition=Ready", "node/one", "node/two", "node/three", "--timeout=60s")
 }
 
@@ -124,12 +119,7 @@ func TestWitness(t *testing.T) {
 		leader, others := c.leader(t, one)
 		leader.Kill()
 		name := fmt.Sprint("x-", i)
-		eventually(t, "the other server accepts writes", func() error {
-			if r := others[0].Run("kubectl", "create", "configmap", name); r.Code != 0 && !strings.Contains(r.Stderr, "already exists") {
-				return errors.New(r.Stderr)
-			}
-			return nil
-		})
+		eventually(t, "the other server accepts writes", createsConfigMap(others[0], name))
 		leader.Start()
 		leader.Kubectl("get", "configmap", name)
 	}

@@ -114,12 +114,7 @@ func TestServers(t *testing.T) {
 		take.away(leader)
 		begin := time.Now()
 		name := fmt.Sprint("without-", i)
-		eventually(t, "the others accept writes", func() error {
-			if r := others[0].Run("kubectl", "create", "configmap", name); r.Code != 0 && !strings.Contains(r.Stderr, "already exists") {
-				return errors.New(r.Stderr)
-			}
-			return nil
-		})
+		eventually(t, "the others accept writes", createsConfigMap(others[0], name))
 		t.Logf("leader %s: a write after %s", take.name, time.Since(begin).Round(time.Millisecond))
 		// Controllers continue as well.
 		others[1].Kubectl("create", "namespace", name)
