@@ -35,9 +35,10 @@ not ready yet, and 4 if only root can read the status.`,
 // withHiddenSettings adds the flags of the server and the agent, which only variables and the configuration
 // file set.
 func withHiddenSettings(flags []cli.Flag) []cli.Flag {
+	have := flagNames(flags) // once: Names runs a regular expression, and every command pays for this
 	for _, f := range append(serverFlags(), agentOwnFlags()...) {
-		if !slices.Contains(flagNames(flags), f.Names()[0]) {
-			flags = append(flags, hidden(f))
+		if names := f.Names(); !slices.Contains(have, names[0]) {
+			flags, have = append(flags, hidden(f)), append(have, names...)
 		}
 	}
 	return flags
