@@ -74,7 +74,7 @@ require (
 	github.com/google/btree v1.1.3 // indirect
 	github.com/google/cadvisor/lib v0.60.5 // indirect
 	github.com/google/cel-go v0.29.2 // indirect
-	github.com/google/gnostic-models v0.7.1 // indirect
+	github.com/google/gnostic-models v0.7.0 // indirect
 	github.com/google/nftables v0.3.0 // indirect
 	github.com/google/pprof v0.0.0-20260402051712-545e8a4df936 // indirect
 	github.com/google/uuid v1.6.0 // indirect
@@ -253,3 +253,6 @@ tool (
 	k8s.io/kubernetes/test/images/nonewprivs
 	k8s.io/sample-apiserver
 )
+
+// As in Skiff's go.mod, so that client-go is compiled only once.
+exclude github.com/google/gnostic-models v0.7.1
