@@ -35,8 +35,8 @@ type Options struct {
 	UndoStart func(context.Context) error
 	// Root is the directory in which all paths are, "/" except in tests.
 	Root string
-	// Patience is how long the start may go without progress, 0 for the default.
-	Patience time.Duration
+	// Patience is how long the start may go without progress, and Slow how long before the user is told; 0 for the defaults.
+	Patience, Slow time.Duration
 }
 
 // Result describes a successful installation.

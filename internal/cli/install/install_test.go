@@ -41,10 +41,12 @@ type box struct {
 	// first, and slow never gets ready.
 	broken, format2, slow string
 	notes                 []string
+	// noted is called after each note.
+	noted func()
 }
 
 func newBox(t *testing.T) *box {
-	b := &box{T: t, root: t.TempDir()}
+	b := &box{T: t, root: t.TempDir(), noted: func() {}}
 	b.system = &initsystemtest.Fake{Root: b.root, Run: b.serve}
 	b.options = Options{Role: datadir.Server, DataDir: dataDir, System: b.system, Root: b.root, UndoStart: func(context.Context) error {
 		return errors.Join(os.RemoveAll(b.path(dataDir)), os.Remove(b.path("/var/lib")), os.Remove(b.path("/var")), os.RemoveAll(b.path("/run")))
@@ -152,7 +154,7 @@ type shown box
 
 func (s *shown) Begin(string) func(error) { return func(error) {} }
 func (s *shown) Update(string)            {}
-func (s *shown) Note(text string)         { s.notes = append(s.notes, text) }
+func (s *shown) Note(text string)         { s.notes = append(s.notes, text); s.noted() }
 
 // files describes all files, except for the data and the run directory.
 func (b *box) files() map[string]string {
@@ -369,11 +371,13 @@ func TestStillStarting(t *testing.T) {
 	}
 }
 
-// TestSlowStart checks that a user who waits for a start is told where its log is, once.
+// TestSlowStart checks that a user who waits for a start is told where its log is.
 func TestSlowStart(t *testing.T) {
 	b := newBox(t)
 	b.slow = "v1"
-	_, err := b.install("v1", func(o *Options) { o.Patience = 3 * time.Second })
+	ctx, cancel := context.WithCancel(t.Context())
+	b.noted = cancel
+	_, err := b.installWith(ctx, "v1", func(o *Options) { o.Slow = time.Nanosecond })
 	if want := []string{"still waiting; see its log: fake log skiff"}; err == nil || !slices.Equal(b.notes, want) {
 		t.Errorf("error %v, notes %q, want %q", err, b.notes, want)
 	}

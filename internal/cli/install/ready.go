@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +17,11 @@ import (
 )
 
 // patience is how long a start can go without any progress. On a slow SD card, a step can take more
-// than a minute. After a twentieth of it, the user is pointed to the log.
+// than a minute.
 const patience = 5 * time.Minute
+
+// slow is how long a start can go without progress before the user is pointed to the log.
+const slow = 15 * time.Second
 
 // awaitReady waits until the new version is ready.
 func (i *installation) awaitReady(ctx context.Context) error {
@@ -60,7 +64,7 @@ func (i *installation) follow(ctx context.Context) (err error) {
 			steps, progress = len(s.Steps), time.Now()
 			stuck.Reset(i.patience())
 			i.show.Update(lastStep(s.Steps))
-		} else if !progress.IsZero() && time.Since(progress) > i.patience()/20 {
+		} else if !progress.IsZero() && time.Since(progress) > cmp.Or(i.Slow, slow) {
 			progress = time.Time{}
 			i.show.Note("still waiting" + i.seeLog())
 		}
@@ -76,12 +80,7 @@ func (i *installation) follow(ctx context.Context) (err error) {
 	return waitErr
 }
 
-func (i *installation) patience() time.Duration {
-	if i.Patience > 0 {
-		return i.Patience
-	}
-	return patience
-}
+func (i *installation) patience() time.Duration { return cmp.Or(i.Patience, patience) }
 
 // notStarted returns an error if the service has ended without having published anything.
 func (i *installation) notStarted(ctx context.Context) error {
