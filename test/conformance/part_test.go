@@ -4,11 +4,16 @@ import (
 	"debug/buildinfo"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"skiff/test/conformance/results"
 )
+
+// needsDriver matches the specs for which csiproxy cannot stand in for csi-hostpath. Despite their name, most specs for the
+// mock driver run csi-hostpath too.
+var needsDriver = regexp.MustCompile(`\[Driver: csi-hostpath\]|CSI Mock`)
 
 // choosePart sets the flags for a part of the recorded specs, and returns those that have to pass. The others become
 // skipped subtests.
@@ -37,7 +42,7 @@ func choosePart(t *testing.T, name string) (wanted results.Specs) {
 		switch {
 		case s.State != results.Passed && *others:
 			t.Run(s.Name, func(t *testing.T) { t.Skipf("recorded as %s: %s", s.State, rules.Reason(s.Name)) })
-		case noDriver && strings.Contains(s.Name, "[Driver: csi-hostpath]"):
+		case noDriver && needsDriver.MatchString(s.Name):
 			t.Run(s.Name, func(t *testing.T) { t.Skip("needs csi-hostpath's executable in bin/conformance/csi/hostpathplugin") })
 		default:
 			wanted = append(wanted, s)
