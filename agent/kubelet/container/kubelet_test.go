@@ -2,11 +2,13 @@ package container
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
 	"os/exec"
+	"slices"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -131,6 +133,10 @@ func compareContainers(t *testing.T, theirs []*runtimeapi.LinuxContainerResource
 			if theirs[i].Unified[file] == "0" {
 				delete(theirs[i].Unified, file)
 			}
+		}
+		// Upstream's order is that of a directory in sysfs, which depends on the kernel.
+		for _, r := range []*runtimeapi.LinuxContainerResources{theirs[i], ours} {
+			slices.SortFunc(r.HugepageLimits, func(a, b *runtimeapi.HugepageLimit) int { return cmp.Compare(a.PageSize, b.PageSize) })
 		}
 		a, b := asJSON(t, theirs[i]), asJSON(t, ours)
 		if a != b {
