@@ -7,7 +7,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -74,12 +76,13 @@ func validateBinding(b *corev1.Binding) field.ErrorList {
 		errs = append(errs, field.NotSupported(path("target", "kind"), b.Target.Kind, []string{"Node", "<empty>"}))
 	}
 	if b.Target.Name == "" {
-		return append(errs, field.Required(path("target", "name"), ""))
-	}
-	if isNode {
+		errs = append(errs, field.Required(path("target", "name"), ""))
+	} else if isNode {
 		errs = append(errs, subdomain(b.Target.Name, path("target", "name"))...)
 	}
-	return errs
+	// The pod gets both.
+	errs = append(errs, apivalidation.ValidateAnnotations(b.Annotations, path("metadata", "annotations"))...)
+	return append(errs, metavalidation.ValidateLabels(b.Labels, path("metadata", "labels"))...)
 }
 
 func assignPod(p *corev1.Pod, b *corev1.Binding, now metav1.Time) error {

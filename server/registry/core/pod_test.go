@@ -52,6 +52,11 @@ func TestBinding(t *testing.T) {
 	w.mustCreate("pods", pod("p", "c"))
 	_, err := w.post("binding", "p", &corev1.Binding{ObjectMeta: metav1.ObjectMeta{Name: "p"}, Target: corev1.ObjectReference{Kind: "Foo"}})
 	wantError(t, err, `target.kind: Unsupported value: "Foo": supported values: "Node", "<empty>"`)
+	invalid := binding("p", "n1")
+	invalid.Labels, invalid.Annotations = map[string]string{"l": "a b"}, map[string]string{"c d": ""}
+	_, err = w.post("binding", "p", invalid)
+	wantError(t, err, `metadata.labels: Invalid value: "a b"`)
+	wantError(t, err, `metadata.annotations: Invalid value: "c d"`)
 	if _, err := w.post("binding", "p", binding("p", "n1")); err != nil {
 		t.Fatal(err)
 	}
