@@ -19,6 +19,9 @@ func (c *comparison) check(t *testing.T, m manifest, verb string, r request) boo
 	differences := compare(upstream, skiff)
 	for _, d := range differences {
 		name := t.Name() + " " + verb + " " + d.what + remarkOn(d, upstream)
+		if lacksKey(r, upstream) && !c.intended.cover(name) {
+			name += ", with a list element without its key"
+		}
 		if !c.isNews(name) {
 			continue
 		}
@@ -50,6 +53,17 @@ func remarkOn(d difference, upstream answer) string {
 		return ", without a time"
 	}
 	return ""
+}
+
+// lacksKey reports whether the stored object has an element of a list without its merge key, or the request a condition
+// without a type.
+func lacksKey(r request, upstream answer) bool {
+	status, _ := r.body["status"].(object)
+	conditions, _ := status["conditions"].([]any)
+	return strings.Contains(message(upstream), "omits all key fields") || slices.ContainsFunc(conditions, func(v any) bool {
+		condition, _ := v.(object)
+		return condition["type"] == nil
+	})
 }
 
 // isNews reports whether a difference is neither intended nor reported already.

@@ -45,6 +45,18 @@ objects:
   reason: upstream reports the name if the namespace is missing
 - difference: TestObjects/replicationcontrollers\S+ (update|patch|apply) warnings
   reason: upstream warns about the template that is replaced, not about the new one
+- difference: 'TestObjects/customresourcedefinitions\S+ (create|update|patch|table|apply) missing cause: FieldValueInvalid spec\.(versions\[\]\.)?(schema\.openAPIV3Schema|selectableFields\[\]\.jsonPath)'
+  reason: if a definition is refused because its schema has no structure, its selectable fields are not checked, because upstream's check can panic
+- difference: 'TestObjects/resourceclaim\S+ \S+ (cause too much|refused for): FieldValueInvalid \S+\.capacity\.requests\[\]'
+  reason: a negative request is refused, because it would add to the capacity of a shared device
+- difference: TestObjects/networkpolicies\S+ patch field \.metadata\.generation
+  reason: upstream counts an empty map in place of a missing one as a change, although it stores the same spec
+- difference: TestObjects/serviceaccounts\.v1 apply code 200 instead of 500, with a list element without its key
+  reason: upstream stores a reference to a secret without a name, and then fails every apply to the account
+- difference: TestObjects/prioritylevelconfigurations\S+ update field \.metadata\.managedFields.*, with a list element without its key
+  reason: upstream does not update the managers if the status, which it ignores, has a condition without a type
+- difference: 'TestObjects/flowschemas\S+ patch cause too much: .*, with a list element without its key'
+  reason: upstream cannot merge such a condition with that of its controller, and the comparison runs without Skiff's
 custom:
 - difference: TestCustomResources list field \.metadata\.continue
   reason: an empty token is left out, as in the lists of built-in kinds
