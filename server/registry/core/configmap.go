@@ -1,9 +1,9 @@
 package core
 
 import (
+	"bytes"
 	"context"
 	"maps"
-	"reflect"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -34,10 +34,10 @@ func configMaps() *registry.Resource {
 		var errs field.ErrorList
 		if ptr.Deref(old.Immutable, false) {
 			errs = append(errs, stillImmutable(c.Immutable)...)
-			if !reflect.DeepEqual(c.Data, old.Data) {
+			if !maps.Equal(c.Data, old.Data) {
 				errs = append(errs, field.Forbidden(path("data"), immutableWhenSet))
 			}
-			if !reflect.DeepEqual(c.BinaryData, old.BinaryData) {
+			if !maps.EqualFunc(c.BinaryData, old.BinaryData, bytes.Equal) {
 				errs = append(errs, field.Forbidden(path("binaryData"), immutableWhenSet))
 			}
 		}

@@ -7,7 +7,6 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"maps"
-	"reflect"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -30,7 +29,7 @@ func secrets() *registry.Resource {
 		errs := check.Immutable(s.Type, old.Type, path("type"))
 		if ptr.Deref(old.Immutable, false) {
 			errs = append(errs, stillImmutable(s.Immutable)...)
-			if !reflect.DeepEqual(s.Data, old.Data) {
+			if !maps.EqualFunc(s.Data, old.Data, bytes.Equal) {
 				errs = append(errs, field.Forbidden(path("data"), immutableWhenSet))
 			}
 		}
