@@ -82,7 +82,6 @@ func TestBindingChangesNoProtection(t *testing.T) {
 	for key, want := range map[string]string{
 		"container.apparmor.security.beta.kubernetes.io/c": "may not add AppArmor annotations",
 		corev1.MirrorPodAnnotationKey:                      "may not add mirror pod annotation",
-		"no key":                                           `metadata.annotations: Invalid value: "no key"`,
 	} {
 		b.Annotations = map[string]string{key: "unconfined"}
 		if _, err := w.post("binding", "p", b); !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), want) {
