@@ -46,7 +46,17 @@ func checkable(fields []apiextensions.SelectableField, in *apiextensions.CustomR
 	return fields
 }
 
-func validateDefinition(ctx context.Context, d *definition) field.ErrorList {
+// refuseOnPanic is deferred around upstream's validation, which panics when it follows a path into a value that has no
+// schema.
+func refuseOnPanic(errs *field.ErrorList) {
+	if p := recover(); p != nil {
+		*errs = field.ErrorList{field.Invalid(field.NewPath("spec", "versions"), field.OmitValueType{}, fmt.Sprintf(
+			"cannot be validated; check that each jsonPath in selectableFields and each fieldPath of a rule refers to a field with a schema (%v)", p))}
+	}
+}
+
+func validateDefinition(ctx context.Context, d *definition) (errs field.ErrorList) {
+	defer refuseOnPanic(&errs)
 	in, errs := internal(d)
 	if errs != nil {
 		return errs
@@ -54,7 +64,8 @@ func validateDefinition(ctx context.Context, d *definition) field.ErrorList {
 	return validation.ValidateCustomResourceDefinition(ctx, in)
 }
 
-func validateDefinitionUpdate(ctx context.Context, d, old *definition) field.ErrorList {
+func validateDefinitionUpdate(ctx context.Context, d, old *definition) (errs field.ErrorList) {
+	defer refuseOnPanic(&errs)
 	in, errs := internal(d)
 	if errs != nil {
 		return errs
