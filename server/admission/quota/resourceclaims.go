@@ -8,9 +8,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourcev1 "k8s.io/api/resource/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/validation/path"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
@@ -101,13 +101,13 @@ func (m *Meter) ownerUsage(ctx context.Context, claim *resourcev1.ResourceClaim)
 	if owner == nil || path.IsValidPathSegmentName(owner.Name) != nil {
 		return nil, nil
 	}
-	pod, err := m.client.CoreV1().Pods(claim.Namespace).Get(ctx, owner.Name, metav1.GetOptions{})
-	switch {
-	case apierrors.IsNotFound(err):
-		return nil, nil
-	case err != nil || pod.UID != owner.UID:
+	// Upstream's role for the controller of quotas may list everything, but get nothing.
+	named := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, owner.Name).String()}
+	pods, err := m.client.CoreV1().Pods(claim.Namespace).List(ctx, named)
+	if err != nil || len(pods.Items) == 0 || pods.Items[0].UID != owner.UID {
 		return nil, err
 	}
+	pod := &pods.Items[0]
 	if s := pod.Status.ExtendedResourceClaimStatus; s != nil {
 		if s.ResourceClaimName != claim.Name {
 			return nil, nil
