@@ -12,6 +12,7 @@ import (
 	transferimage "github.com/containerd/containerd/v2/core/transfer/image"
 	ociregistry "github.com/containerd/containerd/v2/core/transfer/registry"
 	"github.com/containerd/containerd/v2/plugins"
+	"github.com/containerd/errdefs"
 	"github.com/containerd/log"
 	"github.com/containerd/plugin"
 	pluginregistry "github.com/containerd/plugin/registry"
@@ -108,8 +109,8 @@ func (p *puller) prepareRetry(ctx context.Context, from *registry.Source, failur
 	logger := log.G(ctx).WithError(failure).WithField("image", from.String())
 	damaged := damagedContent(failure)
 	if damaged != "" {
-		// containerd would continue with what it has received.
-		if err := p.content().Abort(ctx, damaged); err != nil {
+		// containerd would continue with what it has received, unless its garbage collector was faster.
+		if err := p.content().Abort(ctx, damaged); err != nil && !errdefs.IsNotFound(err) {
 			return false, err
 		}
 	}
