@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -178,9 +179,22 @@ func (r *customResource) exercise(o *customObject, requests int) {
 			version = oneOf(r.generator, customVersions...)
 		}
 		ask := r.request(verb, version, o.name)
-		o.remarks = wrongTypes(r.schemas[version], o.last, ask.body)
+		o.remarks = wrongTypes(r.schemas[version], r.live(o, version), ask.body)
 		o.same(verb, ask)
 	}
+}
+
+// live returns an object as upstream reads it in a version, or nil. This differs from what the last write
+// has returned if the schema of the storage version has gained a default since.
+func (r *customResource) live(o *customObject, version string) (live object) {
+	raw, err := o.upstream.send(o.t, get(r.collection(version)+"/"+o.name))
+	if err == nil && raw.Code == http.StatusOK {
+		err = json.Unmarshal(raw.Body, &live)
+	}
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	return live
 }
 
 // wrongTypes returns a remark if an object does not fit the schema, because upstream then cannot
