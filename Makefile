@@ -299,7 +299,7 @@ dist-check: ## start the executables that make dist built, those for other archi
 
 .PHONY: vet-cross
 vet-cross: ## run go vet for all architectures of make dist
-	for arch in $(DIST_ARCHS); do GOARCH=$$arch GOARM=7 go vet ./... || exit 1; done
+	for arch in $(DIST_ARCHS); do GOARCH=$$arch GOARM=7 GOGC=400 scripts/overlay go vet ./... || exit 1; done
 
 .PHONY: clean
 clean: ## remove the build output
