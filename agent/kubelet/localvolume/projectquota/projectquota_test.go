@@ -33,7 +33,7 @@ func mounted(t *testing.T, mkfs ...string) string {
 	if out, err := exec.Command(mkfs[0], append(mkfs[1:], image)...).CombinedOutput(); err != nil {
 		t.Skipf("%s: %v %s", mkfs[0], err, out)
 	}
-	if out, err := exec.Command("mount", "-o", "loop,prjquota", image, dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("mount", "-t", strings.TrimPrefix(mkfs[0], "mkfs."), "-o", "loop,prjquota", image, dir).CombinedOutput(); err != nil {
 		t.Skipf("mount: %v %s", err, out)
 	}
 	t.Cleanup(func() {
