@@ -68,13 +68,3 @@ func (m *Manager) freesAssignments() bool {
 		return s == nil || s.pod == nil || s.removed || s.pod.DeletionTimestamp != nil
 	})
 }
-
-// releaseOrphans frees the CPUs and the memory of pods that exist neither in the API nor in the runtime.
-func (m *Manager) releaseOrphans(known map[types.UID]bool) {
-	for _, uid := range m.cfg.ResourceManager.Pods() {
-		if !known[uid] {
-			m.cfg.ResourceManager.Release(uid)
-			m.DevicesChanged()
-		}
-	}
-}

@@ -3,6 +3,8 @@ package pod
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/files/datadir"
 )
 
 const (
@@ -20,6 +23,34 @@ const (
 	orphanRetry = 5 * time.Second
 )
 
+// SourcesReady must be called once Update has been called with every pod. From then on, all other
+// pods found on the node are removed.
+//
+// Only a pod's worker removes anything of it: the pod may arrive at any time, and its containers may run although the
+// runtime has not been listed yet.
+func (m *Manager) SourcesReady() {
+	for _, uid := range m.podsOnNode() {
+		m.worker(uid).post(func(w *worker) { w.leftovers = true })
+	}
+	m.mu.Lock()
+	m.sourcesReady = true
+	m.mu.Unlock()
+	m.Resync()
+}
+
+// podsOnNode returns the pods that have a directory, a cgroup, devices, CPUs or memory, some of them several times.
+func (m *Manager) podsOnNode() []types.UID {
+	pods, err := m.cfg.Volumes.Pods()
+	if err != nil {
+		m.cfg.Log.Error("cannot list pod directories", "err", err)
+	}
+	pods = slices.DeleteFunc(pods, func(uid types.UID) bool { return !datadir.IsPodDir(string(uid)) }) // the user's
+	if m.cfg.Cgroups != nil {
+		pods = slices.AppendSeq(pods, maps.Keys(m.cfg.Cgroups.Pods()))
+	}
+	return slices.Concat(pods, m.cfg.Devices.Pods(), m.cfg.Claims.Pods(), m.cfg.ResourceManager.Pods())
+}
+
 // syncOrphan removes containers and sandboxes whose pod no longer exists. It first confirms this
 // with the API, because the pod may have been created while the runtime was listed, and a node that
 // started from its offline store may not know all pods.
@@ -27,14 +58,11 @@ func (w *worker) syncOrphan() {
 	w.m.mu.Lock()
 	complete := w.m.sourcesReady
 	w.m.mu.Unlock()
-	if complete && w.pending() {
+	if !complete || w.pending() {
 		return
 	}
-	if len(w.runtime.sandboxes)+len(w.runtime.containers) == 0 && complete {
-		w.finished = true
-		return
-	}
-	if !complete {
+	if len(w.runtime.sandboxes)+len(w.runtime.containers) == 0 {
+		w.removeLeftovers()
 		return
 	}
 	if !w.orphan && !w.runtime.isStatic() {
@@ -46,6 +74,29 @@ func (w *worker) syncOrphan() {
 	w.log().Info("removing orphaned pod, it no longer exists in the API")
 	w.termination = &termination{}
 	w.syncTerminating()
+}
+
+// removeLeftovers removes what a crash has left of a pod that exists neither in the API nor in the runtime. It retries
+// until nothing is left, because a file server may be down, or the driver of a volume may not run yet.
+func (w *worker) removeLeftovers() {
+	if !w.leftovers {
+		w.finished = true
+		return
+	}
+	if w.op != nil || !w.retryDue(opTeardown) {
+		return
+	}
+	m, pod := w.m, podFromRuntime(w.uid, w.runtime)
+	m.cfg.ResourceManager.Release(w.uid)
+	m.cfg.Devices.Release(w.uid)
+	m.DevicesChanged()
+	w.begin(opTeardown, "", func(ctx context.Context) func(*worker) {
+		err := m.tearDown(ctx, pod, runtimeState{}, false)
+		return func(w *worker) {
+			w.leftovers = err != nil
+			w.retryTeardown(err)
+		}
+	})
 }
 
 // confirmOrphan checks in the API whether the pod exists.

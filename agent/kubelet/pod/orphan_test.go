@@ -2,14 +2,19 @@ package pod
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/runtime/cri"
+	"skiff/runtime/cri/fake"
 )
 
 // slowLook is a runtime that calls meanwhile while sandboxes are listed.
@@ -66,4 +71,73 @@ func TestObjectComesWhileLooking(t *testing.T) {
 			t.Errorf("containers: %v", list.Containers)
 		}
 	})
+}
+
+// listedDevices lists pods with a function.
+type listedDevices struct {
+	noDevices
+	pods func() []types.UID
+}
+
+func (d listedDevices) Pods() []types.UID { return d.pods() }
+
+// TestLeftovers checks when the files of a pod are removed that was not known at the start.
+func TestLeftovers(t *testing.T) {
+	for name, tc := range map[string]struct{ runs, arrives, returns, kept bool }{
+		"the pod is gone": {},
+		"it runs, but the runtime has not been listed":   {runs: true, kept: true},
+		"it arrives while the node is searched":          {arrives: true, kept: true},
+		"it returns after an attempt to remove it fails": {returns: true, kept: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				defer w.rt.Close()
+				if err := w.create([]byte(`
+metadata: {name: web}
+spec:
+  containers: [{name: main, volumeMounts: [{name: data, mountPath: /data}]}]
+  volumes: [{name: data, emptyDir: {medium: Memory}}]`)); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+				w.halt()
+				pod, err := w.client.CoreV1().Pods("default").Get(t.Context(), "web", metav1.GetOptions{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				data := filepath.Join(w.dir, "pods", string(pod.UID), "volumes", "kubernetes.io~empty-dir", "data", "file")
+				if err := os.WriteFile(data, nil, 0o600); err != nil {
+					t.Fatal(err)
+				}
+
+				cfg := w.m.cfg
+				if !tc.runs {
+					empty := fake.New(fake.Options{Images: []string{"busybox"}})
+					defer empty.Close()
+					cfg.Runtime = empty
+				}
+				var m *Manager
+				cfg.Devices = listedDevices{pods: func() []types.UID {
+					if tc.arrives {
+						m.Update(pod)
+					}
+					return []types.UID{pod.UID}
+				}}
+				m = NewManager(cfg)
+				defer m.wg.Wait()
+				defer m.shutdown()
+				w.mounter.Stuck = tc.returns
+				m.SourcesReady()
+				synctest.Wait()
+				if w.mounter.Stuck = false; tc.returns {
+					m.Update(pod)
+				}
+				time.Sleep(time.Minute)
+				if _, err := os.Stat(data); (err == nil) != tc.kept {
+					t.Errorf("the file in the pod's volume: %v, want it kept: %t", err, tc.kept)
+				}
+			})
+		})
+	}
 }

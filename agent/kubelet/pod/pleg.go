@@ -2,8 +2,6 @@ package pod
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -11,7 +9,6 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/internal/chans"
-	"skiff/internal/files/datadir"
 )
 
 // relistPeriod is how often all pods are listed in the runtime, even without events.
@@ -119,71 +116,4 @@ func (m *Manager) relist(ctx context.Context) {
 		m.worker(uid)
 	}
 	m.eachWorker(func(w *worker) { w.post(func(w *worker) { w.stale = true }) })
-}
-
-// SourcesReady must be called once Update has been called with every pod. From then on, all other
-// pods found on the node are removed.
-func (m *Manager) SourcesReady() {
-	m.mu.Lock()
-	m.sourcesReady = true
-	known := map[types.UID]bool{}
-	for uid := range m.workers {
-		known[uid] = true
-	}
-	m.mu.Unlock()
-	m.eachWorker(func(w *worker) { w.post(nil) })
-	m.releaseOrphans(known)
-	m.cleanupOrphans(known)
-}
-
-// cleanupOrphans removes volumes and cgroups that a crash left behind, of pods that exist neither
-// in the API nor in the runtime, and frees their devices.
-func (m *Manager) cleanupOrphans(known map[types.UID]bool) {
-	left, err := m.cfg.Volumes.Pods()
-	if err != nil {
-		m.cfg.Log.Error("cannot list pod directories", "err", err)
-	}
-	left = slices.DeleteFunc(left, func(uid types.UID) bool { return !datadir.IsPodDir(string(uid)) }) // the user's
-	if m.cfg.Cgroups != nil {
-		for uid := range m.cfg.Cgroups.Pods() {
-			left = append(left, uid)
-		}
-	}
-	left = append(left, m.cfg.Devices.Pods()...)
-	left = slices.DeleteFunc(left, func(uid types.UID) bool { return known[uid] || m.cfg.Claims.Has(uid) })
-	for _, uid := range m.cfg.Claims.Pods() {
-		if !known[uid] {
-			m.spawn(func() { m.removeOrphans([]types.UID{uid}) }) // its driver may hang
-		}
-	}
-	if len(left) > 0 {
-		m.spawn(func() { m.removeOrphans(left) })
-	}
-}
-
-// removeOrphans removes what is left of pods. It retries until nothing is left, because a file server may
-// be down, or the driver of a volume may not run yet.
-func (m *Manager) removeOrphans(left []types.UID) {
-	for log := m.cfg.Log.Error; ; log = m.cfg.Log.Debug {
-		left = slices.DeleteFunc(left, func(uid types.UID) bool {
-			err := m.removeFiles(m.ctx, uid)
-			if m.cfg.Cgroups != nil {
-				err = errors.Join(err, m.cfg.Cgroups.RemovePod(uid))
-			}
-			if err == nil {
-				m.cfg.Devices.Release(uid)
-				err = m.cfg.Claims.Unprepare(m.ctx, uid)
-			}
-			if err != nil && m.ctx.Err() == nil {
-				log("cannot remove what is left of a deleted pod, retrying", "pod", string(uid), "err", err)
-			}
-			return err == nil
-		})
-		if len(left) == 0 {
-			return
-		}
-		if !chans.Sleep(m.ctx, teardownRetry) {
-			return
-		}
-	}
 }

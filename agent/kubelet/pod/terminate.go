@@ -71,21 +71,28 @@ func (w *worker) beginTeardown(everything bool) {
 		err := m.tearDown(ctx, pod, v, everything)
 		return func(w *worker) {
 			w.stale = true
+			w.retryTeardown(err)
 			if err != nil {
-				if m.ctx.Err() == nil {
-					w.log().Error("cannot tear down pod", "err", err)
-					w.reportUnmount(err)
-					w.reportUnprepare(err)
-				}
-				w.m.teardownBackoff.Next(string(w.uid), time.Time{}, time.Now())
-				w.retryAfter(opTeardown, w.m.teardownBackoff.Delay(string(w.uid)))
+				w.reportUnmount(err)
+				w.reportUnprepare(err)
 				return
 			}
-			w.m.teardownBackoff.Forget(string(w.uid))
 			w.tornDown = true
 			w.release()
 		}
 	})
+}
+
+// retryTeardown schedules the next attempt if a teardown has failed.
+func (w *worker) retryTeardown(err error) {
+	delays, key := w.m.teardownBackoff, string(w.uid)
+	if err == nil {
+		delays.Forget(key)
+		return
+	}
+	w.log().Error("cannot tear down pod", "err", err)
+	delays.Next(key, time.Time{}, time.Now())
+	w.retryAfter(opTeardown, delays.Delay(key))
 }
 
 // volumesError is returned if the pod's volumes cannot be removed.

@@ -27,7 +27,7 @@ type worker struct {
 	timer   *time.Timer
 
 	// pod is the last known object with the status from the API (for a static pod, from its mirror
-	// pod). It is nil for an orphan that was found in the runtime.
+	// pod). It is nil for an orphan that was found on the node.
 	pod *corev1.Pod
 	// allocation has the resources that the node has granted, and total their sums once they were needed. allocatedPod is
 	// the version of pod to which it was applied. desired is the API's object if that asks for others.
@@ -45,6 +45,8 @@ type worker struct {
 	removed bool
 	// orphan is true if the pod exists in the runtime but not in the API.
 	orphan bool
+	// leftovers is true if the pod had files, a cgroup or devices on the node when all pods became known.
+	leftovers bool
 	// mirror is the mirror pod of a static pod.
 	mirror    *corev1.Pod
 	mirroring bool
