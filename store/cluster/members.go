@@ -307,7 +307,7 @@ func (s *Store) handleRemove(ctx context.Context, body []byte) error {
 	}
 	if m.ID == s.id.Node {
 		// The next leader removes this one.
-		if err := s.await(ctx, s.raft.LeadershipTransfer); err != nil {
+		if err := s.transferBetweenWrites(func() error { return s.await(ctx, s.raft.LeadershipTransfer) }); err != nil {
 			return fmt.Errorf("transfer leadership: %w", err)
 		}
 		return rpc.ErrNotLeader
@@ -365,11 +365,17 @@ func (s *Store) handOver() {
 	if answering, silent := s.votersWithout(s.self()); answering <= (answering+len(silent)+1)/2 {
 		return
 	}
-	s.appendMu.Lock()
-	defer s.appendMu.Unlock()
-	if err := s.raft.LeadershipTransfer().Error(); err != nil {
+	if err := s.transferBetweenWrites(func() error { return s.raft.LeadershipTransfer().Error() }); err != nil {
 		s.log.Info("no other server could take over before this one stops", "err", err)
 	}
+}
+
+// transferBetweenWrites lets the writes in progress finish, and refuses others while it transfers leadership. These are
+// retried on the next leader, whereas the outcome of a write that raft holds during a transfer is unknown.
+func (s *Store) transferBetweenWrites(transfer func() error) error {
+	s.appendMu.Lock()
+	defer s.appendMu.Unlock()
+	return transfer()
 }
 
 // yieldLeadership transfers leadership if this server's disk is full, or much slower than
@@ -383,7 +389,7 @@ func (s *Store) yieldLeadership(all map[raft.ServerID]status) {
 		}
 		s.log.Warn("transferring leadership to another server, because this server's disk is full or slow", "server", server.ID,
 			"full", own.Full, "sync", own.Sync, "its", st.Sync)
-		err := s.raft.LeadershipTransferToServer(server.ID, server.Address).Error()
+		err := s.transferBetweenWrites(func() error { return s.raft.LeadershipTransferToServer(server.ID, server.Address).Error() })
 		if err == nil {
 			return
 		}
