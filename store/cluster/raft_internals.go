@@ -56,6 +56,51 @@ func storeFailed(request *raft.AppendEntriesRequest, response *raft.AppendEntrie
 	return !response.Success && !response.NoRetryBackoff && response.Term <= request.Term
 }
 
+// closingPipeline is a raft.AppendPipeline that closes itself when a request fails.
+//
+// Raft stops reading responses at the first failure, but may send further requests before its sender notices that. The
+// sender then waits for room in the pipeline for ever: the follower gets heartbeats but no entries, and raft cannot shut
+// down (pipelineReplicate and pipelineDecode in replication.go).
+type closingPipeline struct {
+	raft.AppendPipeline
+	responses chan raft.AppendFuture
+	stop      context.CancelFunc
+}
+
+func closeOnFailure(inner raft.AppendPipeline) raft.AppendPipeline {
+	ctx, stop := context.WithCancel(context.Background())
+	p := &closingPipeline{inner, make(chan raft.AppendFuture), stop}
+	go func() {
+		for p.relay(ctx) {
+		}
+		_ = p.Close() // raft's pipelines return no error
+	}()
+	return p
+}
+
+// relay passes one response to raft, and reports whether raft will read another.
+func (p *closingPipeline) relay(ctx context.Context) bool {
+	select {
+	case f := <-p.AppendPipeline.Consumer():
+		select {
+		case p.responses <- f:
+			return f.Response().Success
+		case <-ctx.Done():
+		}
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// Consumer implements raft.AppendPipeline.
+func (p *closingPipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
+
+// Close implements raft.AppendPipeline.
+func (p *closingPipeline) Close() error {
+	p.stop()
+	return p.AppendPipeline.Close()
+}
+
 // commitRequest returns the message that raft's leader sends when it has no new entries, with last,
 // the last committed entry, as the previous entry. A follower that has this entry also has the
 // leader's entries before it, and applies them. Other followers reject the request (appendEntries

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -280,5 +281,66 @@ func TestRoutineMessages(t *testing.T) {
 		if !strings.Contains(source.String(), `"`+message) {
 			t.Errorf("raft logs nothing that begins with %q", message)
 		}
+	}
+}
+
+// pipeToSelf is a raft.StreamLayer whose connections lead back to itself.
+type pipeToSelf chan net.Conn
+
+func (pipeToSelf) Addr() net.Addr { return &net.UnixAddr{Name: "self"} }
+func (p pipeToSelf) Close() error { close(p); return nil }
+
+func (p pipeToSelf) Accept() (net.Conn, error) {
+	if conn, ok := <-p; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (p pipeToSelf) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+	here, there := net.Pipe()
+	p <- there
+	return here, nil
+}
+
+// TestPipelineAfterFailure keeps sending when nobody reads the responses any more, as raft does.
+func TestPipelineAfterFailure(t *testing.T) {
+	for _, wrapped := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var network transport = raft.NewNetworkTransport(make(pipeToSelf), 1, raftTimeout, io.Discard)
+			if wrapped {
+				network = &retryTransport{transport: network}
+			}
+			defer network.Close()
+			go func() {
+				for n := 0; ; n++ {
+					select {
+					case request := <-network.Consumer():
+						request.Respond(&raft.AppendEntriesResponse{Success: n < 3}, nil)
+					case <-t.Context().Done():
+						return
+					}
+				}
+			}()
+			p, err := network.AppendEntriesPipeline("self", "self")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer p.Close()
+			ended := make(chan error, 1)
+			go func() {
+				var err error
+				for err == nil {
+					_, err = p.AppendEntries(&raft.AppendEntriesRequest{PrevLogEntry: 1}, &raft.AppendEntriesResponse{})
+				}
+				ended <- err
+			}()
+			for (<-p.Consumer()).Response().Success {
+			}
+			time.Sleep(time.Hour)
+			if stuck := len(ended) == 0; stuck == wrapped {
+				t.Errorf("with closingPipeline: %t, the sender is stuck: %t", wrapped, stuck)
+			}
+		})
 	}
 }
