@@ -130,7 +130,8 @@ func (s *sequence) update(m fieldmanager.Manager, manager string) {
 	}
 	got := want.DeepCopyObject()
 	direct := fieldmanager.UpdateDirectly(m, s.live, got, manager)
-	if err := fieldmanager.UpdateByLibrary(m, s.live, want, manager); err != nil {
+	want = s.canonical(want)
+	if err := fieldmanager.UpdateByLibrary(m, s.canonical(s.live), want, manager); err != nil {
 		return // an invalid object
 	}
 	if direct {
@@ -164,6 +165,16 @@ func (s *sequence) apply(m fieldmanager.Manager, manager string) {
 	if err == nil {
 		s.live, s.applied[key] = want, config.Object
 	}
+}
+
+// canonical returns an object as it is decoded from its JSON. Within atomic lists, the library would take another form of
+// the same value, such as an empty slice for nil, as a change.
+func (s *sequence) canonical(obj runtime.Object) runtime.Object {
+	out := s.version.New()
+	if err := json.Unmarshal([]byte(s.show(obj)), out); err != nil {
+		s.t.Fatal(err)
+	}
+	return out
 }
 
 func (s *sequence) show(obj runtime.Object) string {

@@ -54,6 +54,7 @@ func (b *builder) merge(t *typeconverter.Type, live, config any) any {
 	switch {
 	case len(liveMap) > 0 && t.Map != nil && !t.Map.Atomic:
 		b.requireSameForm(live, config)
+		b.unusual = b.unusual || config == nil // the library may prune the fields that nobody owns
 		configMap, _ := config.(map[string]any)
 		out := maps.Clone(liveMap)
 		for key, v := range configMap {
