@@ -31,6 +31,11 @@ func TestCost(t *testing.T) {
 	f := newFuzzed(t)
 	seen := map[string]bool{}
 	for _, r := range creatable() {
+		most, mostBytes := most, uint64(200<<20)
+		if length > 1000 && (strings.HasSuffix(r.Kind, "AdmissionPolicy") || r.Kind == "CustomResourceDefinition") {
+			// Upstream's libraries compile or validate each element. Only administrators may create these.
+			most, mostBytes = 3*most, 3*mostBytes
+		}
 		typ := reflect.TypeOf(r.Versions[0].New()).Elem()
 		for _, path := range lists(typ, nil, nil, seen) {
 			for n, code := length, http.StatusRequestEntityTooLarge; code == http.StatusRequestEntityTooLarge; n /= 2 {
@@ -41,7 +46,7 @@ func TestCost(t *testing.T) {
 				before, had := processorTime(t), allocated()
 				f.server.ServeHTTP(w, req)
 				used, bytes := processorTime(t)-before, allocated()-had
-				if code = w.Code; used > most || bytes > 200<<20 || code >= 500 {
+				if code = w.Code; used > most || bytes > mostBytes || code >= 500 {
 					t.Errorf("%s %s with %d elements (%d bytes): %d after %v and %d MiB", r.Kind, name, n, len(body), code, used, bytes>>20)
 				}
 			}
