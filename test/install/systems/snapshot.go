@@ -39,7 +39,9 @@ func (s *System) Snapshot() host.State {
 		all = append(all, "cgroup "+strings.TrimSpace(line))
 	}
 	for _, p := range s.Processes() {
-		if p.Name != "." && slices.Contains(before, p) { // "." has exited, and init has not noticed yet
+		// The arguments may change: runsvdir keeps its log in them.
+		same := func(q host.Process) bool { return q.PID == p.PID && q.Name == p.Name }
+		if p.Name != "." && slices.ContainsFunc(before, same) { // "." has exited, and init has not noticed yet
 			all = append(all, "process "+p.Name)
 		}
 	}
