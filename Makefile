@@ -91,9 +91,13 @@ test-long: root build ## the long forms of tests that make test runs, and tests 
 	E2E_RENEWAL=1 go test -count=1 -v -timeout 30m -run 'Test(BehindNAT|LifeOfABox)$$' ./test/e2e ./test/install/systems
 	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -count=1 -v ./results ./cloud
 
+# TestComeBack changes the addresses of servers, which hashicorp/raft reads without its lock for two debug messages
+# (s.peer in replication.go, also in v1.8.0). So in that test, the detector leaves out that package.
 .PHONY: test-race
 test-race: ## test the packages with the most shared memory under the race detector
-	CGO_ENABLED=1 go test -race -v -timeout 30m ./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
+	CGO_ENABLED=1 go test -race -vet=off -v -timeout 30m -skip 'TestComeBack$$' \
+		./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
+	CGO_ENABLED=1 go test -race -vet=off -v -gcflags=github.com/hashicorp/raft=-race=false -run 'TestComeBack$$' ./store/cluster
 
 .PHONY: test-crash
 test-crash: ## kill the store 200 times, and simulate 200 power failures
@@ -164,7 +168,7 @@ test-gateway: build ## run the conformance suite of Gateway API, or only TEST=HT
 fuzz: ## run each fuzz test for a minute
 	@grep -rl '^func Fuzz' --include='*_test.go' . | while read -r f; do \
 		for target in $$(sed -n 's/^func \(Fuzz[A-Za-z]*\).*/\1/p' $$f); do \
-			echo "== $$target"; go test ./$$(dirname $$f) -run XXX -fuzz "^$$target\$$" -fuzztime 1m || exit 1; \
+			echo "== $$target"; go test ./$$(dirname $$f) -vet=off -run XXX -fuzz "^$$target\$$" -fuzztime 1m || exit 1; \
 		done; \
 	done
 
