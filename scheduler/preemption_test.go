@@ -110,7 +110,7 @@ func TestPreemption(t *testing.T) {
 func TestNominatedPodGetsItsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, node("a"), pod("low", cpu("1"), on("a"), priority(1)))
-		c.client.PrependReactor("delete", "pods", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, nil }) // it takes time
+		c.prependReactor("delete", "pods", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, nil }) // it takes time
 		c.create(pod("p", cpu("2"), priority(10)))
 		for _, want := range []string{"Preempted: Preempted by pod p on node a", full} {
 			if got := c.next(); got != want {
@@ -140,7 +140,7 @@ func TestNominatedPodGetsItsRoom(t *testing.T) {
 func TestRoomForADeletedPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, node("a"), pod("low", cpu("2"), on("a"), priority(1)))
-		c.client.PrependReactor("delete", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
+		c.prependReactor("delete", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
 			err := c.client.Tracker().Delete(corev1.SchemeGroupVersion.WithResource("pods"), "default", "p")
 			synctest.Wait() // until the scheduler has seen the deletion
 			return false, nil, err

@@ -60,6 +60,13 @@ func start(t *testing.T, objects ...runtime.Object) *cluster {
 	return c
 }
 
+// prependReactor adds a reactor while the scheduler makes requests.
+func (c *cluster) prependReactor(verb, resource string, react clienttesting.ReactionFunc) {
+	c.client.Lock()
+	defer c.client.Unlock()
+	c.client.PrependReactor(verb, resource, react)
+}
+
 // authorize passes on a request of the scheduler, and fails the test if its default roles do not allow it.
 func (c *cluster) authorize(a clienttesting.Action) (bool, runtime.Object, error) {
 	if err := controllertest.Authorize(authorizer.AttributesRecord{

@@ -82,7 +82,7 @@ func startVersioned(t *testing.T, objects ...runtime.Object) *cluster {
 	t.Helper()
 	c := start(t, objects...)
 	var last atomic.Int64
-	c.client.PrependReactor("*", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
+	c.prependReactor("*", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		resource, ns := action.GetResource(), action.GetNamespace()
 		if action.GetSubresource() != "" {
 			return false, nil, nil

@@ -492,6 +492,11 @@ func TestUnlicensed(t *testing.T) {
 
 // TestCLibraries runs scripts/c-libraries as on Debian, and as where dpkg does not know the libraries.
 func TestCLibraries(t *testing.T) {
+	for _, program := range []string{"cc", "pkg-config"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skipf("%s is not installed; run scripts/deps", program)
+		}
+	}
 	failing := t.TempDir()
 	write(t, filepath.Join(failing, "dpkg-query"), []byte("#!/bin/sh\nexit 127\n"))
 	for prefix, want := range map[string]string{"": `^glibc 2\.\d+-\S+ (debian|ubuntu)\n`, failing + ":": `^glibc 2\.\d+ upstream\n`} {

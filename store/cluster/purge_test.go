@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -26,6 +27,11 @@ func holding(t *testing.T, dir, text string) (names []string) {
 		}
 		return err
 	})
+	if errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(dir); err == nil {
+			return holding(t, dir, text) // the store has renamed a file, which must not be missed
+		}
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

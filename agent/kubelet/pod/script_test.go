@@ -203,6 +203,8 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 		w.m.RemoveDeadContainers(ctx)
 		return ""
 	case "refusestatus": // refusestatus true|false: the API server refuses statuses, because its disk is full
+		w.client.Lock() // reactors run with this lock
+		defer w.client.Unlock()
 		w.refuseStatus = args[1] == "true"
 		return ""
 	case "pressure": // pressure MESSAGE: only critical pods are admitted from now on
