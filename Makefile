@@ -91,11 +91,9 @@ test-long: root build ## the long forms of tests that make test runs, and tests 
 	E2E_RENEWAL=1 go test -count=1 -v -timeout 30m -run 'Test(BehindNAT|LifeOfABox)$$' ./test/e2e ./test/install/systems
 	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -count=1 -v ./results ./cloud
 
-# TestComeBack changes the addresses of servers, which hashicorp/raft reads without its lock for two debug messages
-# (s.peer in replication.go, also in v1.8.0). The detector can report that race.
 .PHONY: test-race
 test-race: ## test the packages with the most shared memory under the race detector
-	CGO_ENABLED=1 go test -race -vet=off -v -timeout 30m ./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
+	ETCD_BINARY=$$(scripts/etcd) CGO_ENABLED=1 go test -race -vet=off -v -timeout 30m ./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
 
 .PHONY: test-crash
 test-crash: ## kill the store 200 times, and simulate 200 power failures

@@ -64,12 +64,13 @@ func storeFailed(request *raft.AppendEntriesRequest, response *raft.AppendEntrie
 type closingPipeline struct {
 	raft.AppendPipeline
 	responses chan raft.AppendFuture
+	stopped   <-chan struct{}
 	stop      context.CancelFunc
 }
 
 func closeOnFailure(inner raft.AppendPipeline) raft.AppendPipeline {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &closingPipeline{inner, make(chan raft.AppendFuture), stop}
+	p := &closingPipeline{inner, make(chan raft.AppendFuture), ctx.Done(), stop}
 	go func() {
 		for p.relay(ctx) {
 		}
@@ -91,6 +92,33 @@ func (p *closingPipeline) relay(ctx context.Context) bool {
 	}
 	return false
 }
+
+// AppendEntries reports a request that cannot be sent like one whose response cannot be read. Raft would log an error
+// with the follower's address, which it reads without the lock, and the entry that changes this address is often the
+// first one to find the old connection broken (pipelineSend in replication.go).
+func (p *closingPipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	f, err := p.AppendPipeline.AppendEntries(request, response)
+	if err == nil {
+		return f, nil
+	}
+	f = unsent{request, err}
+	select {
+	case p.responses <- f:
+	case <-p.stopped:
+	}
+	return f, p.Close()
+}
+
+// unsent is the raft.AppendFuture of a request that could not be sent.
+type unsent struct {
+	request *raft.AppendEntriesRequest
+	err     error
+}
+
+func (u unsent) Error() error                          { return u.err }
+func (u unsent) Start() time.Time                      { return time.Now() }
+func (u unsent) Request() *raft.AppendEntriesRequest   { return u.request }
+func (u unsent) Response() *raft.AppendEntriesResponse { return &raft.AppendEntriesResponse{} }
 
 // Consumer implements raft.AppendPipeline.
 func (p *closingPipeline) Consumer() <-chan raft.AppendFuture { return p.responses }

@@ -330,7 +330,7 @@ func TestPipelineAfterFailure(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() {
 				var err error
-				for err == nil {
+				for n := 0; n < 1000 && err == nil; n++ {
 					_, err = p.AppendEntries(&raft.AppendEntriesRequest{PrevLogEntry: 1}, &raft.AppendEntriesResponse{})
 				}
 				ended <- err
@@ -343,4 +343,29 @@ func TestPipelineAfterFailure(t *testing.T) {
 			}
 		})
 	}
+}
+
+type brokenPipeline struct{ raft.AppendPipeline }
+
+func (brokenPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	return nil, io.ErrClosedPipe
+}
+func (brokenPipeline) Consumer() <-chan raft.AppendFuture { return nil }
+func (brokenPipeline) Close() error                       { return nil }
+
+func TestPipelineCannotSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := closeOnFailure(brokenPipeline{})
+		go func() {
+			for range 2 { // nobody reads the second response
+				if _, err := p.AppendEntries(&raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{}); err != nil {
+					t.Error(err)
+				}
+			}
+		}()
+		if f := <-p.Consumer(); f.Response().Success || f.Error() != io.ErrClosedPipe {
+			t.Errorf("got %+v, %v; want the failure", f.Response(), f.Error())
+		}
+		synctest.Wait()
+	})
 }
