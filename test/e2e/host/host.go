@@ -93,10 +93,7 @@ type Host struct {
 // New creates a host, and removes it at the end of the test.
 func New(t testing.TB, cfg Config) *Host {
 	t.Helper()
-	binary, err := findBinary()
-	if err != nil {
-		t.Fatal(err)
-	}
+	binary := needBinary(t)
 	sweepOnce(t, binary)
 	p := newPlace(t)
 	h := &Host{
@@ -138,6 +135,20 @@ func New(t testing.TB, cfg Config) *Host {
 func Usable() error {
 	_, err := findBinary()
 	return err
+}
+
+// needBinary is like findBinary, but ends the test after an error.
+func needBinary(t testing.TB) string {
+	t.Helper()
+	binary, err := findBinary()
+	// `go test ./...` works in a fresh clone, but a target of make must not pass without its tests.
+	if err != nil && os.Getenv("MAKELEVEL")+os.Getenv("SKIFF_BINARY") == "" {
+		t.Skip(err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return binary
 }
 
 // findBinary returns $SKIFF_BINARY, or the executable that `make build` has built. It must be named

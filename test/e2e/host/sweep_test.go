@@ -8,10 +8,7 @@ import (
 // TestSweep checks that the host of a killed test is removed with its processes. scripts/gate/cleanup runs it for the
 // sake of all other such hosts.
 func TestSweep(t *testing.T) {
-	binary, err := findBinary()
-	if err != nil {
-		t.Fatal(err)
-	}
+	binary := needBinary(t)
 	p := newPlace(t)
 	cmd := exec.Command("nsenter", p.enter("sh", "-c", "echo entered; exec sleep 600")...)
 	out, err := cmd.StdoutPipe()
