@@ -39,6 +39,8 @@ type Daemon struct {
 	failed      chan error
 	locks       []io.Closer
 	closeOnce   sync.Once
+	// saving is held while the list of images is written.
+	saving sync.Mutex
 	// The limits are separate, because sandboxes mostly wait for the kernel.
 	sandboxStarts, containerStarts startLimit
 	// background tracks the goroutines that continue after the start; cancel stops them.
@@ -80,6 +82,12 @@ func (d *Daemon) start(ctx context.Context) error {
 	if err := d.cfg.freeDiskSpace(); err != nil {
 		return err
 	}
+	if d.snapshotter, err = chooseSnapshotter(d.cfg.Root, d.log); err != nil {
+		return err
+	}
+	if err := d.discardIfDamaged(ctx); err != nil {
+		return err
+	}
 	if err := recoverExitCodes(ctx, d.cfg.Layout, d.log); err != nil {
 		d.log.Warn("cannot recover the exit codes of containers that exited while skiff was down", "err", err)
 	}
@@ -92,9 +100,6 @@ func (d *Daemon) start(ctx context.Context) error {
 	}
 	sockets, err := filepath.Glob(filepath.Join(d.cfg.SocketDir, "*"))
 	if err != nil {
-		return err
-	}
-	if d.snapshotter, err = chooseSnapshotter(d.cfg.Root, d.log); err != nil {
 		return err
 	}
 	restrict, err := restrictOOMScoreAdj()
@@ -133,6 +138,10 @@ func (d *Daemon) start(ctx context.Context) error {
 	}
 	d.events = newEventHub(d.services.cri)
 	ctx, d.cancel = context.WithCancel(ctx)
+	if err := d.restoreImages(ctx); err != nil {
+		d.log.Error("cannot restore the images", "err", err)
+	}
+	d.saveImageList(ctx)
 	if err := d.ensurePauseImage(ctx); err != nil {
 		return err
 	}

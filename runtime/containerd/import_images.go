@@ -84,6 +84,7 @@ func (d *Daemon) importImages(ctx context.Context, r io.Reader, base string, nam
 			return out, fmt.Errorf("image %s: %w", img.name, explainTruncated(err))
 		}
 	}
+	d.saveImageList(ctx)
 	out.Warnings = nameWarnings(found)
 	return out, nil
 }

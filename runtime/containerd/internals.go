@@ -26,6 +26,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/ttrpc"
+	"github.com/google/uuid"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	bbolterrors "go.etcd.io/bbolt/errors"
@@ -129,6 +130,28 @@ func (l Layout) taskBundles() string {
 // such names when it starts.
 func (l Layout) deletedBundles() ([]string, error) {
 	return filepath.Glob(filepath.Join(l.taskBundles(), ".*"))
+}
+
+func (l Layout) metadataDB() string {
+	return filepath.Join(l.Root, "io.containerd.metadata.v1.bolt", "meta.db")
+}
+
+func (l Layout) snapshotsDB(snapshotter string) string {
+	return filepath.Join(l.Root, "io.containerd.snapshotter.v1."+snapshotter, "metadata.db")
+}
+
+// blobs returns the directory with the content of images, as ALGORITHM/HEX. A writer for a digest that is there needs no data.
+func (l Layout) blobs() string {
+	return filepath.Join(l.Root, "io.containerd.content.v1.content", "blobs")
+}
+
+// removeDamagedID lets containerd make a new ID for itself, which nothing refers to. With an invalid one, CRI has no status.
+func (l Layout) removeDamagedID() error {
+	path := filepath.Join(l.Root, "io.containerd.grpc.v1.introspection", "uuid")
+	if text, err := os.ReadFile(path); err != nil || uuid.Validate(string(text)) == nil {
+		return nil
+	}
+	return os.Remove(path)
 }
 
 // criContainers returns the directory in which CRI saves the status of each container.

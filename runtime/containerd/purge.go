@@ -41,7 +41,7 @@ type PurgeConfig struct {
 	Keep []string
 }
 
-// CNICache is the directory in which libcni caches results. The path is hard-coded, and shared with
+// CNICache is the directory in which libcni caches results. It is the default, and shared with
 // all other programs that use libcni.
 const CNICache = "/var/lib/cni/results"
 

@@ -24,6 +24,7 @@ func (d *Daemon) WatchImages(ctx context.Context, changed func()) error {
 			timer.Reset(imageEventsDelay)
 		case <-timer.C:
 			changed()
+			d.saveImageList(ctx)
 		case err := <-errs:
 			if ctx.Err() != nil {
 				return nil

@@ -26,6 +26,8 @@ var removers = map[string]string{
 	"internal/host/initsystem.forget":         "runit's state of Skiff's service",
 	"runtime/cni.Remove":                      "the addresses of pods, in /run",
 	"runtime/containerd.Cleanup":              "unused snapshots",
+	"runtime/containerd.discard":              "the runtime's directories after damage, once the images' files are linked elsewhere and nothing is mounted",
+	"runtime/containerd.restoreImages":        "those links, once all imported images are back",
 	"runtime/containerd.removeDeletedBundles": "the bundles of deleted containers",
 	"runtime/containerd.removeDir":            "the runtime's directories, at an uninstall",
 	"runtime/containerd/tasks.Delete":         "the state of a process that was executed in a container",

@@ -15,7 +15,7 @@ import (
 // marker (see checkUnused), which is the proof that Skiff has made it.
 var state = slices.Concat(
 	[]string{
-		EndedTokensFile, EncryptionKeyFile, ClusterFile, SeenFile, "recovered", ReplacingDir, "upgrade.json", "stuck.txt",
+		EndedTokensFile, EncryptionKeyFile, ClusterFile, SeenFile, "recovered", ReplacingDir, LastGoodConfigFile, "upgrade.json", "stuck.txt",
 		"assignments.json", "claims.json", "devices.json", "image-pulls.json", "imported-images.json",
 		"cni/net.d/10-skiff.conflist",
 		"logs/pods/*_*_" + uuid, "logs/pods/*_*_" + hex(32), logLinks,
@@ -24,7 +24,7 @@ var state = slices.Concat(
 	in("agent", "node.key", "authority.crt", "former-authorities", "client.crt", "serving.crt", "cluster.json", "server", "offline.db", "wireguard.key", "addresses"),
 	in("audit", "audit.log", "audit-????-??-??T*.log", "audit-????-??-??T*.log.gz"),
 	in("audit", "audit-overflow.log", "audit-overflow-????-??-??T*.log", "audit-overflow-????-??-??T*.log.gz"),
-	in("containerd", "io.containerd.*", "skiff.lock", "room", "room-[0-9]*", "snapshotter", "tmpmounts", "overlay-check*"),
+	in("containerd", "io.containerd.*", "skiff.lock", "room", "room-[0-9]*", "snapshotter", "tmpmounts", "overlay-check*", "skiff-images.json", "skiff-salvage"),
 	in("kubelet", "pods", "plugins", "plugins_registry", "device-plugins", "pod-resources"),
 	in(PKIDir, "server-ca.crt", "server-ca.key", "client-ca.crt", "client-ca.key", "front-proxy-ca.crt", "front-proxy-ca.key", "peer-ca.crt", "peer-ca.key",
 		"kubelet-serving-ca.crt", "kubelet-serving-ca.key", "service-account.key", "cluster.secret", "former-authorities", "replacing.json",

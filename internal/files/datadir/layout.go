@@ -58,3 +58,6 @@ func PKI(dir string) string { return filepath.Join(dir, PKIDir) }
 
 // Store returns the directory of the cluster's state in the data directory dir.
 func Store(dir string) string { return filepath.Join(dir, StoreDir) }
+
+// LastGoodConfigFile has the settings of the configuration file with which the last start has succeeded.
+const LastGoodConfigFile = "last-good-config.yaml"
