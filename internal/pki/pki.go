@@ -116,6 +116,22 @@ const (
 	endedFile    = "ended-passphrases"
 )
 
+// Missing returns the path of a file that Open would make anew in a directory that has been in use, "" if there is none.
+func Missing(dir string) string {
+	lacks := func(name string) bool {
+		_, err := os.Stat(filepath.Join(dir, name))
+		return errors.Is(err, os.ErrNotExist)
+	}
+	names := []string{serverCA + ".crt", clientCA + ".crt", frontProxyCA + ".crt", peerCA + ".crt", serviceAccountKey}
+	if !lacks(kubeletCA + ".key") { // see openKubeletAuthority
+		names = append(names, kubeletCA+".crt")
+	}
+	if i := slices.IndexFunc(names, lacks); i >= 0 {
+		return filepath.Join(dir, names[i])
+	}
+	return ""
+}
+
 // authorities returns all CAs of p by name.
 func (p *PKI) authorities() map[string]*Authority {
 	return map[string]*Authority{serverCA: p.Server, clientCA: p.Client, frontProxyCA: p.FrontProxy, peerCA: p.Peer, kubeletCA: p.Kubelet}

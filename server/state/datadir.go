@@ -52,9 +52,12 @@ func (c startup) checkCluster(m datadir.Marker) error {
 		return nil // first start
 	}
 	authority, err := pki.ReadHash(datadir.PKI(c.DataDir))
-	switch {
+	others, _ := os.ReadDir(datadir.PKI(c.DataDir))
+	switch missing := pki.Missing(datadir.PKI(c.DataDir)); {
 	case err != nil:
 		return fmt.Errorf("data-dir: %w", err)
+	case missing != "" && len(others) > 0:
+		return fmt.Errorf("data-dir: %s is missing: %s", missing, repair)
 	case authority == "":
 		return fmt.Errorf("data-dir: %s lacks the cluster's CAs and keys, which belong in %s: %s", c.DataDir, datadir.PKI(c.DataDir), repair)
 	case !pki.IsCluster(datadir.PKI(c.DataDir), m.Authority):

@@ -2,7 +2,10 @@ package fsm
 
 import (
 	"fmt"
+	"os"
+	"time"
 
+	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 )
 
@@ -37,4 +40,25 @@ func recoverOpen(err *error) {
 	if r := recover(); r != nil {
 		*err = fmt.Errorf("%w: %v", berrors.ErrInvalid, r)
 	}
+}
+
+// isTruncated reports whether a state file lacks pages. Reading one would end the process with SIGBUS, at each start.
+func isTruncated(path string) (truncated bool) {
+	file, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
+	if file.Size() < int64(4*os.Getpagesize()) { // the size of an empty database
+		return true
+	}
+	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
+	if err != nil {
+		return false // openBackend reports it
+	}
+	defer db.Close()
+	_ = db.View(func(tx *bbolt.Tx) error { // only fails if it is closed
+		truncated = tx.Size() > file.Size()
+		return nil
+	})
+	return truncated
 }

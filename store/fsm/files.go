@@ -66,6 +66,10 @@ func (f *FSM) MarkAdvanced() error {
 
 // openState opens the state file, or creates it.
 func (f *FSM) openState(trusted bool) (position, error) {
+	if trusted && isTruncated(f.statePath()) {
+		f.cfg.Logger.Warn("the store's state file is truncated; rebuilding it from the raft log", "file", f.statePath())
+		trusted = false
+	}
 	if !trusted {
 		if err := os.RemoveAll(f.statePath()); err != nil {
 			return position{}, err

@@ -70,5 +70,9 @@ func (m *mark) check(path, cluster string) error {
 func (m *mark) trusted(boot string) bool { return m.Clean || m.Boot == boot && boot != "" }
 
 func (m *mark) write(path string) error {
-	return atomicfile.WriteJSON(path, m)
+	text, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return atomicfile.OverwriteIfFull(atomicfile.WriteSync(path, text, 0o600), path, text)
 }

@@ -96,11 +96,11 @@ func openStable(path string) (s *Stable, err error) {
 		return nil, err
 	}
 	if file.Size() < minStableSize { // bbolt makes a new database of an empty file
-		return nil, errDamaged
+		return nil, fmt.Errorf("%s: %w", path, errDamaged)
 	}
 	defer func() {
 		if r := recover(); r != nil {
-			s, err = nil, fmt.Errorf("%w: %v", errDamaged, r)
+			s, err = nil, fmt.Errorf("%s: %w: %v", path, errDamaged, r)
 		}
 	}()
 	db, err := raftboltdb.New(raftboltdb.Options{
@@ -116,7 +116,7 @@ func openStable(path string) (s *Stable, err error) {
 		},
 	})
 	if errors.Is(err, bbolterrors.ErrInvalid) || errors.Is(err, bbolterrors.ErrChecksum) {
-		return nil, fmt.Errorf("%w: %v", errDamaged, err)
+		return nil, fmt.Errorf("%s: %w: %v", path, errDamaged, err)
 	}
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@
 package atomicfile
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"syscall"
 )
 
 // Write replaces the content of path with data, using a temporary file in the same directory whose
@@ -64,6 +67,32 @@ func fill(f *os.File, mode fs.FileMode, write func(io.Writer) error, flush func(
 		err = flush(f)
 	}
 	return errors.Join(err, f.Close())
+}
+
+// OverwriteIfFull is the last resort for a small JSON file that a start has to change. If failed, the result of writing it,
+// says that the disk is full, the file is overwritten in the block that it has, padded with spaces. That is not atomic.
+// Otherwise, and if that fails too, failed is returned.
+func OverwriteIfFull(failed error, path string, data []byte) error {
+	if !errors.Is(failed, syscall.ENOSPC) && !errors.Is(failed, syscall.EDQUOT) {
+		return failed
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_SYNC, 0)
+	if err != nil {
+		return failed
+	}
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return failed
+	}
+	// It grows first, so that a lack of space leaves valid JSON.
+	if _, err := f.Write(bytes.Repeat([]byte{' '}, max(len(data)-int(size), 0))); err != nil {
+		return failed
+	}
+	if _, err := f.WriteAt(slices.Concat(data, bytes.Repeat([]byte{' '}, max(int(size)-len(data), 0))), 0); err != nil {
+		return failed
+	}
+	return nil
 }
 
 // Remove removes a file or an empty directory, if it exists.

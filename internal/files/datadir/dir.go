@@ -94,7 +94,11 @@ func (d *Dir) Update(change func(*Marker)) error {
 	if d.marker.Format != 0 && d.marker.Format != m.Format {
 		write = atomicfile.WriteSync
 	}
-	if err := write(markerFile(d.path), b, 0o600); err != nil {
+	err = write(markerFile(d.path), b, 0o600)
+	if d.marker.Format == m.Format {
+		err = atomicfile.OverwriteIfFull(err, markerFile(d.path), b) // each boot changes it
+	}
+	if err != nil {
 		return fmt.Errorf("mark the data directory: %w", err)
 	}
 	d.marker = m

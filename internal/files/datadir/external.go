@@ -86,7 +86,7 @@ func RemoveExternal(paths []string) error {
 			continue
 		}
 		err := os.Remove(path)
-		if errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EBUSY) || errors.Is(err, fs.ErrNotExist) {
+		if errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EBUSY) || errors.Is(err, unix.EROFS) || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		errs = append(errs, err)
