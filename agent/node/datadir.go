@@ -7,10 +7,14 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/containernetworking/cni/libcni"
+	"golang.org/x/sys/unix"
+
 	"skiff/agent/kubelet/rootdir"
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/wellknown"
 	"skiff/runtime/containerd"
+	"skiff/runtime/instance"
 )
 
 // MakeExternalDirs creates the directories outside of the data directory and /run that the node
@@ -29,8 +33,8 @@ func MakeExternalDirs(dir *datadir.Dir, o Options) error {
 			return fmt.Errorf("containerd-socket: cannot create its directory, choose another path: %w", err)
 		}
 	}
-	if err := dir.MakeExternal(containerd.CNICache); err != nil {
-		return fmt.Errorf("create the cache directory of the CNI plugins: %w", err)
+	if dir.MakeExternal(containerd.CNICache) != nil || unix.Access(containerd.CNICache, unix.W_OK) != nil { // a read-only root
+		libcni.CacheDir = filepath.Join(instance.Of(dir.Path()).RunDir(), "libcni")
 	}
 	if err := dir.MakeHostsFile("/etc/hosts"); err != nil {
 		return fmt.Errorf("create the hosts file, which pods need: %w", err)

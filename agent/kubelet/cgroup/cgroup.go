@@ -58,7 +58,9 @@ type Manager struct {
 	// mounts are all mount points, because the container runtime also creates pod cgroups in
 	// hierarchies that the kubelet does not use.
 	mounts []string
-	log    *slog.Logger
+	// missing are the controllers for limits that the kernel lacks.
+	missing []string
+	log     *slog.Logger
 }
 
 // New detects the machine's cgroup version and controllers. It returns an error only if no cgroup
@@ -111,7 +113,7 @@ func (m *Manager) reportMissing(have, need []string) {
 			missing = append(missing, controller)
 		}
 	}
-	if len(missing) > 0 {
+	if m.missing = missing; len(missing) > 0 {
 		m.log.Warn("cgroup controllers are missing, their limits are not enforced", "controllers", strings.Join(missing, ","))
 	}
 }

@@ -244,6 +244,9 @@ func (m *Manager) LimitsHugepages() bool {
 	return err == nil && len(files) > 0
 }
 
+// LimitsMemory reports whether the kernel has the memory controller. Raspberry Pi OS boots without it.
+func (m *Manager) LimitsMemory() bool { return !slices.Contains(m.missing, "memory") }
+
 // LimitsSwap reports whether the kernel can limit the swap space of a cgroup.
 func (m *Manager) LimitsSwap() bool {
 	file := filepath.Join(m.dirs["memory"], "memory.memsw.limit_in_bytes")

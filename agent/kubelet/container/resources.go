@@ -41,7 +41,9 @@ func (n *Node) resources(pod *corev1.Pod, c *corev1.Container) *runtimeapi.Linux
 			out.CpuQuota = cgroup.NoQuota
 		}
 	}
-	if n.Cgroups != nil {
+	if n.Cgroups != nil && !n.Cgroups.LimitsMemory() {
+		out.MemoryLimitInBytes = 0 // runc would fail
+	} else if n.Cgroups != nil {
 		n.limitMemory(pod, c, out, n.Cgroups.Unified(), n.Cgroups.LimitsSwap())
 	}
 	return out
