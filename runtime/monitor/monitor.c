@@ -55,6 +55,9 @@ static struct state {
 
 static int dev_null, signals;
 
+/* Set from SIGTERM until a client connects: the box is shutting down, and nobody will read the output. */
+static int abandoned;
+
 typedef union {
 	struct cmsghdr header;
 	char space[CMSG_SPACE(sizeof(int))];
@@ -170,6 +173,7 @@ static void accept_client(void)
 	int client = accept4(LISTENER, NULL, NULL, SOCK_CLOEXEC);
 
 	if (client >= 0) {
+		abandoned = 0;
 		replace(&state->client, client);
 		notify(state->console >= 0 ? state->console : KEPT_STDIN);
 	}
@@ -180,6 +184,15 @@ static int has_unread_data(int file)
 	int bytes = 0;
 
 	return ioctl(file, FIONREAD, &bytes) == 0 && bytes > 0;
+}
+
+/* discard empties a pipe, so that a process that logs while it stops does not block. */
+static void discard(int file)
+{
+	char data[4096];
+
+	for (int i = 0; i < 256 && has_unread_data(file) && read(file, data, sizeof data) > 0; i++)
+		;
 }
 
 /* is_needed reports whether there is a process, or output that would be lost with the monitor. */
@@ -198,13 +211,18 @@ static void serve(void)
 		struct pollfd files[] = { { state->client, POLLIN, 0 }, { LISTENER, POLLIN, 0 }, { signals, POLLIN, 0 } };
 		struct signalfd_siginfo signal;
 
-		poll(files, sizeof files / sizeof *files, -1);
+		poll(files, sizeof files / sizeof *files, abandoned && state->client < 0 ? 10 : -1);
 		if (files[0].revents)
 			handle_request();
 		else if (files[1].revents)
 			accept_client();
-		if (files[2].revents && read(signals, &signal, sizeof signal) < 0)
-			continue; /* reap looks at the children in any case */
+		if (files[2].revents && read(signals, &signal, sizeof signal) > 0 && signal.ssi_signo == SIGTERM)
+			abandoned = 1; /* for SIGCHLD, reap looks at the children in any case */
+		if (abandoned && state->client < 0) {
+			discard(KEPT_STDOUT);
+			discard(KEPT_STDERR);
+			discard(state->console);
+		}
 	}
 }
 
@@ -233,16 +251,17 @@ static void start_runtime(char **args)
 /* prepare returns 0, or -1 with errno. */
 static int prepare(const char *dir)
 {
-	sigset_t all, child;
+	sigset_t all, handled;
 
 	sigfillset(&all);
 	sigprocmask(SIG_SETMASK, &all, NULL);
 	signal(SIGCHLD, SIG_DFL); /* if it were ignored, the kernel would discard exit codes */
-	sigemptyset(&child);
-	sigaddset(&child, SIGCHLD);
+	sigemptyset(&handled);
+	sigaddset(&handled, SIGCHLD);
+	sigaddset(&handled, SIGTERM);
 	for (int file = STATE; file <= KEPT_STDERR; file++)
 		fcntl(file, F_SETFD, FD_CLOEXEC);
-	if (chdir(dir) < 0 || (signals = signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK)) < 0 ||
+	if (chdir(dir) < 0 || (signals = signalfd(-1, &handled, SFD_CLOEXEC | SFD_NONBLOCK)) < 0 ||
 	    (dev_null = open("/dev/null", O_RDWR | O_CLOEXEC)) < 0 ||
 	    (state = mmap(NULL, sizeof *state, PROT_READ | PROT_WRITE, MAP_SHARED, STATE, 0)) == MAP_FAILED)
 		return -1;

@@ -301,3 +301,22 @@ func TestKeptFiles(t *testing.T) {
 	f.CloseStdin()
 	f.wantExit(0)
 }
+
+// TestShutdownOfTheBox has nobody read the output of a process that says much while it stops.
+func TestShutdownOfTheBox(t *testing.T) {
+	f := start(t, "/bin/sh", "-c", `exec 9<&0; (read go <&9; head -c 1000000 /dev/zero) & echo $! >pid`)
+	all := monitors(t, f.started())
+	f.Close()
+	for _, m := range all {
+		if err := m.signal(unix.SIGTERM); err != nil {
+			t.Fatal(err)
+		}
+	}
+	fmt.Fprintln(f.in)
+	for _, m := range all {
+		m.wait()
+	}
+	if s, _ := readState(f.dir); s.Phase != exited || s.Code != 0 {
+		t.Errorf("got %+v, want an exit with 0", s)
+	}
+}
