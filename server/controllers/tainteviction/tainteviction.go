@@ -4,6 +4,7 @@ package tainteviction
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -27,7 +28,7 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 	if err := pods.AddIndexers(pod.Informer()); err != nil {
 		return reconcile.Controller{}, err
 	}
-	r := &reconciler{client: client, events: events, clock: clk, pods: pod.Informer().GetIndexer(), nodes: node.Lister()}
+	r := &reconciler{client: client, events: events, clock: clk, started: clk.Now(), pods: pod.Informer().GetIndexer(), nodes: node.Lister()}
 	return reconcile.Controller{
 		Name: "taint-eviction", Reconciler: r, Workers: 8,
 		Sources: []reconcile.Source{
@@ -41,8 +42,10 @@ type reconciler struct {
 	client kubernetes.Interface
 	events record.EventRecorder
 	clock  clock.PassiveClock
-	pods   cache.Indexer
-	nodes  corelisters.NodeLister
+	// started is when this server began to watch the nodes.
+	started time.Time
+	pods    cache.Indexer
+	nodes   corelisters.NodeLister
 }
 
 func noExecuteTaints(n *corev1.Node) []corev1.Taint {
@@ -119,6 +122,10 @@ func (r *reconciler) evictionTime(p *corev1.Pod, taints []corev1.Taint) (time.Ti
 		since := r.clock.Now()
 		if t.TimeAdded != nil {
 			since = t.TimeAdded.Time
+		}
+		// The whole cluster may have been switched off, one box after the other. They need time to boot.
+		if t.Key == corev1.TaintNodeNotReady || t.Key == corev1.TaintNodeUnreachable {
+			since = slices.MaxFunc([]time.Time{since, r.started}, time.Time.Compare)
 		}
 		at, forever, tolerated := since, false, false
 		var shortest *int64
