@@ -178,12 +178,13 @@ func (a *Agent) wire() (err error) {
 	cfg.Saved = a.store
 	cfg.Proxy.DNSConfig = a.informers.ConfigMaps().Informer() // holds only the ConfigMaps that the store watches
 	a.node, err = node.New(cfg, kubelet.Deps{
-		Client:      client,
-		Offline:     a.store,
-		Certificate: a.identity.ServingCertificate,
-		ClientCAs:   a.identity.ClientCAs,
-		Reconnect:   a.identity.Reconnect,
-		ImageRelay:  a.imageTransport(),
+		Client:        client,
+		Offline:       a.store,
+		Certificate:   a.identity.ServingCertificate,
+		ClientCAs:     a.identity.ClientCAs,
+		Reconnect:     a.identity.Reconnect,
+		ImageRelay:    a.imageTransport(),
+		ImageFallback: func() bool { return a.identity.Info().ImageFallback },
 	}, a.informers)
 	return err
 }
@@ -234,7 +235,7 @@ func (a *Agent) clusterChanged(now clusterinfo.Info) {
 	was := a.info
 	was.Servers, was.NodeMonitorGracePeriod, was.Overlay = now.Servers, now.NodeMonitorGracePeriod, now.Overlay
 	was.ClientCA, was.ServerCA, was.KubeletCA, was.Authorities = now.ClientCA, now.ServerCA, now.KubeletCA, now.Authorities
-	was.AddedServiceCIDRs = now.AddedServiceCIDRs
+	was.AddedServiceCIDRs, was.ImageFallback = now.AddedServiceCIDRs, now.ImageFallback
 	a.node.SetAddedServiceCIDRs(now.AddedServiceCIDRs)
 	a.node.SetLeaseDuration(now.NodeMonitorGracePeriod)
 	if err := a.node.SetOverlay(now.Overlay); err != nil {

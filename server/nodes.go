@@ -118,11 +118,12 @@ func (cp *controlPlane) makeNode() error {
 		conf.Proxy.DNSConfig = cp.dnsConfig
 	}
 	cp.node, err = node.New(conf, kubelet.Deps{
-		Client:      clientset,
-		Recorder:    cp.events.NewRecorderAs(identity.New("system:node:"+cfg.NodeName, user.NodesGroup), "kubelet"),
-		Certificate: cp.kubelet.GetCertificate,
-		ClientCAs:   cp.state.PKI.Client.Pool,
-		ImageRelay:  own.Transport,
+		Client:        clientset,
+		Recorder:      cp.events.NewRecorderAs(identity.New("system:node:"+cfg.NodeName, user.NodesGroup), "kubelet"),
+		Certificate:   cp.kubelet.GetCertificate,
+		ClientCAs:     cp.state.PKI.Client.Pool,
+		ImageRelay:    own.Transport,
+		ImageFallback: func() bool { return cfg.ClusterInfo().ImageFallback },
 	}, cp.informers)
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"skiff/agent/kubelet/image"
 	"skiff/agent/kubelet/image/provider"
 	"skiff/agent/kubelet/localvolume"
+	"skiff/agent/kubelet/nodeshutdown"
 	"skiff/agent/kubelet/resourcemanager"
 	"skiff/internal/network/tlsconfig"
 )
@@ -123,6 +124,8 @@ type Options struct {
 	// ImageMinimumGCAge is how long an image stays after it was pulled. ImageMaximumGCAge is how long an image may be
 	// unused (0: forever).
 	ImageMinimumGCAge, ImageMaximumGCAge time.Duration
+	// Shutdown stops the pods when the box shuts down. It may be nil.
+	Shutdown *nodeshutdown.Manager
 	// SwapBehavior determines which containers may use swap space; "" means none.
 	SwapBehavior container.SwapBehavior
 }

@@ -62,6 +62,8 @@ type Deps struct {
 	ImageRelay   http.RoundTripper
 	SharedImages imageshare.Store
 
+	// ImageFallback is image.Config.Fallback.
+	ImageFallback func() bool
 	// Recorder records events. If it is nil, events are written with Client.
 	Recorder record.EventRecorder
 

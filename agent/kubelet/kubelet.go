@@ -136,7 +136,7 @@ func New(cfg Config, deps Deps) (*Kubelet, error) {
 	k.imagePeers = &imageshare.Client{Node: cfg.NodeName, Transport: deps.ImageRelay}
 	k.imageManager = image.New(deps.Images, k.events.recorder, image.Config{
 		Verification: cfg.Options.ImageVerification, RecordFile: filepath.Join(cfg.DataDir, "image-pulls.json"),
-		Providers: cfg.Options.CredentialProviders, Peers: k.imagePeers, Log: k.log,
+		Providers: cfg.Options.CredentialProviders, Peers: k.imagePeers, Fallback: deps.ImageFallback, Log: k.log,
 	})
 	k.imageHolder = &imageshare.Holder{Store: deps.SharedImages, Access: k.imageManager.Access}
 	k.makeNode()
@@ -196,6 +196,7 @@ func (k *Kubelet) Run(ctx context.Context) error {
 	k.enforceReserved()
 	k.checkSwap()
 	k.eviction.Observe(ctx)
+	defer k.cfg.Options.Shutdown.Attach(k)()
 	for _, run := range []func(context.Context) error{
 		k.pods.Run, k.nodeStatus.run, k.nodeLease.run, k.watchPods, k.resyncOnRecovery, k.rotator.Run, k.runPlugins, k.runDevices, k.eviction.Run, k.imageCollector.Run,
 		k.localVolumes.Run,

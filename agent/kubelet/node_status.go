@@ -43,6 +43,8 @@ type nodeStatusManager struct {
 	// addDevices adds the devices of device plugins to the node's resources, whose capacity in the API is
 	// known. It may be nil.
 	addDevices func(known, capacity, allocatable corev1.ResourceList)
+	// shuttingDown makes the node NotReady.
+	shuttingDown atomic.Bool
 	// newBox is true until the status is written for the first time with a new data directory. If the node
 	// exists already, its devices were those of another box.
 	newBox bool
@@ -220,7 +222,11 @@ func (m *nodeStatusManager) setCondition(n *corev1.Node, c corev1.NodeCondition)
 // readyCondition returns the Ready condition, which is true if pods can be started.
 func (m *nodeStatusManager) readyCondition() corev1.NodeCondition {
 	s := m.runtime.status()
-	if err := errors.Join(s.down, s.network, m.podCIDRs.lastError()); err != nil {
+	err := errors.Join(s.down, s.network, m.podCIDRs.lastError())
+	if m.shuttingDown.Load() {
+		err = errShuttingDown
+	}
+	if err != nil {
 		return corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionFalse, Reason: "KubeletNotReady", Message: strings.ReplaceAll(err.Error(), "\n", ", ")}
 	}
 	return corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionTrue, Reason: "KubeletReady", Message: "kubelet is posting ready status"}

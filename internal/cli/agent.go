@@ -30,7 +30,7 @@ func agentCommand() *cli.Command {
 prints a token. From then on the node has its own certificates and knows the cluster's servers. It
 starts and runs even when none can be reached.`,
 		Flags:  agentFlags(),
-		Action: runAgent,
+		Action: withLastGoodConfig(datadir.Agent, runAgent),
 	}
 }
 
@@ -45,7 +45,7 @@ func runAgent(c *cli.Context) error {
 	if err != nil {
 		return publishRefusal(cfg.DataDir, datadir.Agent, err)
 	}
-	return runProcess(c, datadir.Agent, cfg.DataDir, func(ctx context.Context, show *reporter, member *upgrade.Member) error {
+	return runProcess(c, datadir.Agent, cfg.DataDir, cfg.Node.Kubelet.Shutdown, func(ctx context.Context, show *reporter, member *upgrade.Member) error {
 		cfg.Upgrader = member
 		return agent.New(cfg, agentReporter{show}).Run(ctx)
 	})
@@ -93,6 +93,7 @@ func (r agentReporter) Ready(s agent.Summary) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.forgetToken()
+	r.config.keep(r.dataDir)
 	rememberDisks(r.dataDir)
 	defer r.offer()
 	r.notify.ready("node "+s.Node+" of "+s.Server, s.Healthy)

@@ -113,6 +113,7 @@ func newApp(stdout, stderr io.Writer) *cli.App {
 			imagesCommand(),
 			checkCommand(),
 			supportCommand(),
+			stopCommand(),
 			killallCommand(),
 			uninstallCommand(),
 			versionCommand(),

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,7 +21,7 @@ import (
 // set them. It returns all errors at once, one per line, including unknown keys and variables. A
 // file that the user has named must exist.
 func loadConfig(c *cli.Context) error {
-	return loadConfigFile(c, c.String(flagConfig), c.IsSet(flagConfig))
+	return loadConfigFile(c, cmp.Or(configOf(c).fallback, c.String(flagConfig)), c.IsSet(flagConfig))
 }
 
 // loadConfigFile is like loadConfig with another file, which may be missing unless it is required.

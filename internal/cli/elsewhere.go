@@ -27,7 +27,6 @@ var elsewhere = map[string]string{
 	"start":   "START",
 	"up":      "START",
 	"run":     "START; `skiff kubectl run NAME --image IMAGE` runs a container",
-	"stop":    "STOP",
 	"down":    "STOP",
 	"restart": "STOP, and START",
 	"log":     "LOG",

@@ -27,7 +27,7 @@ func TestElsewhere(t *testing.T) {
 				t.Errorf("%s: %q names skiff %s", word, text, m[1])
 			}
 		}
-		if len(found) == 0 && word != "stop" && word != "down" {
+		if len(found) == 0 && word != "down" {
 			t.Errorf("%s: %q names no command", word, text)
 		}
 	}

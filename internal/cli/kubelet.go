@@ -11,6 +11,7 @@ import (
 	"skiff/agent/kubelet"
 	"skiff/agent/kubelet/image"
 	"skiff/agent/kubelet/image/provider"
+	"skiff/agent/kubelet/nodeshutdown"
 )
 
 const (
@@ -48,7 +49,7 @@ func kubeletFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "cpu-cfs-quota", Value: true, Usage: "enforce the CPU limits of containers", EnvVars: env("cpu-cfs-quota")},
 		stringFlag(flagLogMaxSize, resource.NewQuantity(kubelet.DefaultLogMaxSize, resource.BinarySI).String(), "size at which a container's log is rotated"),
 		stringFlag(flagLogMaxFiles, strconv.Itoa(kubelet.DefaultLogMaxFiles), "how many files of a container's log to keep, 2 or more"),
-	}, reservedFlags(), policyFlags(), evictionFlags())
+	}, reservedFlags(), policyFlags(), evictionFlags(), shutdownFlags())
 }
 
 func (p *parser) kubelet() kubelet.Options {
@@ -90,6 +91,7 @@ func (p *parser) kubelet() kubelet.Options {
 	p.reserved(&k)
 	p.policies(&k)
 	p.freeResources(&k)
+	k.Shutdown = nodeshutdown.New(p.shutdownPeriods())
 	return k
 }
 

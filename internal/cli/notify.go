@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -69,6 +70,12 @@ func (n *notifier) feed(interval time.Duration, healthy func() error) {
 func (n *notifier) stopping() {
 	n.once.Do(func() { close(n.stop) })
 	n.send(daemon.SdNotifyStopping + "\nSTATUS=stopping; containers keep running")
+}
+
+// stoppingPods is like stopping, and asks for more time than the unit's TimeoutStopSec.
+func (n *notifier) stoppingPods(timeout time.Duration) {
+	n.once.Do(func() { close(n.stop) })
+	n.send(fmt.Sprintf("%s\nEXTEND_TIMEOUT_USEC=%d\nSTATUS=stopping all pods", daemon.SdNotifyStopping, timeout.Microseconds()))
 }
 
 // restarting stops notifying the watchdog, after a last time. Unlike after stopping, systemd lets the process

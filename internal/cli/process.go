@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"skiff/agent/kubelet/nodeshutdown"
 	"skiff/internal/cli/install"
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/memory"
@@ -23,7 +24,7 @@ const argumentsKey = "arguments"
 
 // runProcess makes this process a server or an agent, which run runs. An upgrade may stop that, and replace
 // the process with another executable.
-func runProcess(c *cli.Context, as datadir.Role, dataDir string, run func(context.Context, *reporter, *upgrade.Member) error) error {
+func runProcess(c *cli.Context, as datadir.Role, dataDir string, pods *nodeshutdown.Manager, run func(context.Context, *reporter, *upgrade.Member) error) error {
 	if err := requireRoot("skiff " + string(as)); err != nil {
 		return err
 	}
@@ -34,7 +35,7 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, run func(contex
 	}
 	setUmask()
 	memory.StartGCPacer()
-	ctx, stop := context.WithCancel(c.Context)
+	ctx, stop := context.WithCancel(context.WithoutCancel(c.Context))
 	defer stop()
 	executable, _ := os.Executable() // without it, the member says that it cannot be upgraded
 	args, _ := c.App.Metadata[argumentsKey].([]string)
@@ -50,6 +51,10 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, run func(contex
 	if err != nil {
 		return err
 	}
+	defer context.AfterFunc(c.Context, func() {
+		stopPodsAtShutdown(ctx, pods, show)
+		stop()
+	})()
 	show.restarting = member.Restarting
 	show.offers = offerKept(ctx, dataDir)
 	warnOfReadableSecrets(c)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"strings"
@@ -35,8 +36,11 @@ type reporter struct {
 	// program is the command that started skiff, used in the commands to try next.
 	program string
 	dataDir string
+	config  configInUse
 	// restarting, if not nil, reports whether the process stops for an upgrade.
 	restarting func() bool
+	// withPods is set once the pods stop as well.
+	withPods bool
 	// offers say what can be done with the data of an earlier installation.
 	offers []string
 
@@ -53,7 +57,8 @@ func newReporter(c *cli.Context, dataDir string, as datadir.Role) (*reporter, er
 	if err := setUpLog(c, c.App.ErrWriter, least); err != nil {
 		return nil, err
 	}
-	r.state = publishState(dataDir, as)
+	r.state, r.config = publishState(dataDir, as), configOf(c)
+	r.config.publish(r.state)
 	return r, nil
 }
 
@@ -68,7 +73,12 @@ func publishState(dataDir string, as datadir.Role) *runstate.Writer {
 
 // publishRefusal lets other commands tell why a service does not start if its configuration is
 // wrong. A directory that skiff has not used may be a mistake itself, and gets no state.
+//
+// A file that cannot be read is no usageError, after which systemd would give up: its disk may be mounted later.
 func publishRefusal(dataDir string, as datadir.Role, err error) error {
+	if _, ok := errors.AsType[*fs.PathError](err); ok {
+		err = errors.New(err.Error())
+	}
 	if dataDir == "" || os.Geteuid() != 0 {
 		return err
 	}
@@ -130,6 +140,7 @@ func (r *reporter) Ready(s server.Summary) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.forgetToken()
+	r.config.keep(r.dataDir)
 	rememberDisks(r.dataDir)
 	defer r.offer()
 	r.notify.ready("serving "+s.URL, s.Healthy)
@@ -174,10 +185,26 @@ func (r *reporter) next(s server.Summary) []string {
 	return append(lines, "add a node:        "+joinLine("skiff", join.RoleAgent, s.URL, s.Token))
 }
 
+// stoppingPods reports that the pods stop first, which can take that long.
+func (r *reporter) stoppingPods(timeout time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.withPods = true
+	r.state.Stopping()
+	r.notify.stoppingPods(timeout + 2*stopPatience)
+	if r.terminal {
+		fmt.Fprintln(r.out, "\nStopping all pods.")
+	}
+	slog.Info("the node is shutting down, stopping all pods", "timeout", timeout.String())
+}
+
 // Stopping implements server.Observer.
 func (r *reporter) Stopping() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.withPods {
+		return
+	}
 	r.state.Stopping()
 	if r.restarting != nil && r.restarting() {
 		r.notify.restarting()

@@ -53,6 +53,7 @@ var restoredKeys = map[string]restoring{
 	"eviction-hard": keep, "eviction-soft": keep, "eviction-soft-grace-period": keep, "eviction-minimum-reclaim": keep, "eviction-max-pod-grace-period": keep,
 	"eviction-pressure-transition-period": keep, "image-gc-high-threshold": keep, "image-gc-low-threshold": keep, "image-minimum-gc-age": keep,
 	"image-maximum-gc-age": keep, "memory-swap-behavior": keep,
+	"image-pull-fallback": keep, flagShutdownGrace: keep, flagShutdownCritical: keep, flagShutdownByPriority: keep,
 	"seccomp-default": keep, "pod-max-pids": keep, "image-pull-credentials-verification-policy": keep, "preloaded-images-verification-allowlist": keep,
 	"anonymous-auth": keep, "oidc-issuer-url": keep, "oidc-client-id": keep, "oidc-username-claim": keep, "oidc-username-prefix": keep,
 	"oidc-groups-claim": keep, "oidc-groups-prefix": keep, "oidc-required-claim": keep, "oidc-signing-algs": keep,

@@ -39,6 +39,7 @@ func authenticationFlags() []cli.Flag {
 // admissionFlags returns the flags for admission control.
 func admissionFlags() []cli.Flag {
 	return []cli.Flag{
+		&cli.BoolFlag{Name: "image-pull-fallback", Value: true, Usage: "while a registry is unavailable, start containers with the pull policy Always from the image on their node; never with AlwaysPullImages", EnvVars: env("image-pull-fallback")},
 		listFlag("enable-admission-plugins", "admission plugin to turn on that is off by default: AlwaysPullImages"),
 		listFlag("disable-admission-plugins", "admission plugin to turn off"),
 		stringFlag("admission-control-config-file", "", "file with an AdmissionConfiguration, for PodSecurity, EventRateLimit and ResourceQuota"),

@@ -37,7 +37,7 @@ on a server, and is only needed until the box has joined.
 With --witness, the box stores the cluster's state and votes, but runs neither the API nor a node:
 a cluster of two servers and a witness survives the loss of any one.`,
 		Flags:  serverFlags(),
-		Action: runServer,
+		Action: withLastGoodConfig(datadir.Server, runServer),
 	}
 }
 
@@ -52,7 +52,7 @@ func runServer(c *cli.Context) error {
 	if err != nil {
 		return publishRefusal(cfg.DataDir, datadir.Server, err)
 	}
-	return runProcess(c, datadir.Server, cfg.DataDir, func(ctx context.Context, show *reporter, member *upgrade.Member) error {
+	return runProcess(c, datadir.Server, cfg.DataDir, cfg.Node.Kubelet.Shutdown, func(ctx context.Context, show *reporter, member *upgrade.Member) error {
 		cfg.Upgrader = member
 		return server.New(cfg, show.observer()).Run(ctx)
 	})
@@ -125,6 +125,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 		ClusterDNS:       p.addrs("cluster-dns"),
 		ClusterDomain:    c.String("cluster-domain"),
 		Overlay:          overlay.Mode(c.String("overlay")),
+		ImageFallback:    c.Bool("image-pull-fallback"),
 		DisableAgent:     c.Bool("disable-agent"),
 		Disable:          p.list("disable"),
 		Enable:           p.list("enable"),

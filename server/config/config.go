@@ -119,6 +119,8 @@ type Config struct {
 	// NodeLoss configures when nodes count as lost.
 	NodeLoss NodeLoss
 
+	// ImageFallback is that of clusterinfo.Info, unless admission demands pulls.
+	ImageFallback bool
 	// Authentication, Authorization and Admission configure the stages that a request passes.
 	Authentication authn.Options
 	Authorization  authz.Options

@@ -2,6 +2,7 @@ package config
 
 import (
 	"net/netip"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -17,6 +18,7 @@ func (c *Config) ClusterInfo() clusterinfo.Info {
 		PodDNS: c.ClusterDNS, ClusterDomain: c.ClusterDomain,
 		Overlay:                string(c.Overlay),
 		NodeMonitorGracePeriod: c.NodeLoss.MonitorGrace,
+		ImageFallback:          c.ImageFallback && !slices.Contains(c.Admission.Enable, "AlwaysPullImages"),
 	}
 	if !c.Disabled.DNS {
 		info.ClusterDNS = c.ClusterDNS

@@ -122,6 +122,7 @@ func (c *Config) common() []setting {
 		{[]string{"enable-admission-plugins"}, &c.Admission.Enable},
 		{[]string{"disable-admission-plugins"}, &c.Admission.Disable},
 		{[]string{"admission-control-config-file"}, &c.Admission.configurations},
+		{[]string{"image-pull-fallback"}, &c.ImageFallback},
 		{[]string{"pod-security"}, &c.Admission.PodSecurity},
 		{[]string{"runtime-config"}, &c.API.RuntimeConfig},
 	}

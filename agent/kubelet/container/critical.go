@@ -8,8 +8,8 @@ import (
 // AnnotationSource is the annotation of pods that do not come from the API.
 const AnnotationSource = "kubernetes.io/config.source"
 
-// systemCritical is the priority of the class system-cluster-critical.
-const systemCritical = 2_000_000_000
+// SystemCritical is the priority of the class system-cluster-critical.
+const SystemCritical = 2_000_000_000
 
 // IsStatic reports whether the pod comes from a file on the node. Users can set the annotation as well, but only
 // pods from the API have a version.
@@ -21,5 +21,5 @@ func IsStatic(pod *corev1.Pod) bool {
 // IsCritical reports whether the pod is admitted under pressure, and never evicted: static pods, and those with
 // a system priority.
 func IsCritical(pod *corev1.Pod) bool {
-	return IsStatic(pod) || ptr.Deref(pod.Spec.Priority, 0) >= systemCritical
+	return IsStatic(pod) || ptr.Deref(pod.Spec.Priority, 0) >= SystemCritical
 }

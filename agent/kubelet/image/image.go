@@ -47,6 +47,7 @@ type Manager struct {
 	records   *pullRecords
 	providers *provider.Providers
 	peers     *imageshare.Client
+	fallback  func() bool
 	log       *slog.Logger
 }
 
@@ -61,7 +62,10 @@ type Config struct {
 	Providers *provider.Providers
 	// Peers gets images from other nodes. Only the embedded runtime uses it. If it is nil, there are none.
 	Peers *imageshare.Client
-	Log   *slog.Logger
+	// Fallback reports whether the pull policy Always accepts the image on the node while its registry is unavailable.
+	// If it is nil, it does not.
+	Fallback func() bool
+	Log      *slog.Logger
 }
 
 // New returns a Manager that uses events to record events.
@@ -69,7 +73,7 @@ func New(images cri.Images, events record.EventRecorder, cfg Config) *Manager {
 	m := &Manager{
 		images: images, events: events,
 		backoff: backoff.New(10*time.Second, 5*time.Minute),
-		verify:  cfg.Verification, providers: cfg.Providers, peers: cfg.Peers, log: cfg.Log,
+		verify:  cfg.Verification, providers: cfg.Providers, peers: cfg.Peers, fallback: cfg.Fallback, log: cfg.Log,
 	}
 	m.log = cmp.Or(m.log, slog.New(slog.DiscardHandler))
 	if m.peers == nil {

@@ -39,6 +39,12 @@ func (m *Manager) pull(ctx context.Context, r Request, spec *runtimeapi.ImageSpe
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
+		if unavailable, ok := err.(unavailableError); ok {
+			if img := m.fallBack(ctx, r, spec, err); img != nil {
+				return img, nil
+			}
+			err = unavailable.error
+		}
 		failure := m.failed(r, hostnet.ExplainPull(err))
 		m.explainMissingDigest(ctx, r)
 		m.explainPullPolicy(ctx, r, spec)
@@ -52,14 +58,33 @@ func (m *Manager) pull(ctx context.Context, r Request, spec *runtimeapi.ImageSpe
 	return img, nil
 }
 
-// explainPullPolicy reports if only the pull policy keeps a container from using an image on the node. Without internet access,
-// this is what happens to imported images with the tag latest.
-func (m *Manager) explainPullPolicy(ctx context.Context, r Request, spec *runtimeapi.ImageSpec) {
-	if r.Policy != corev1.PullAlways {
-		return
+// unavailableError is the error of a pull from a registry that has neither answered nor refused.
+type unavailableError struct{ error }
+
+// fallBack returns the image on the node if the pod may use it without its registry, nil otherwise.
+func (m *Manager) fallBack(ctx context.Context, r Request, spec *runtimeapi.ImageSpec, why error) *runtimeapi.Image {
+	if m.fallback == nil || !m.fallback() {
+		return nil
 	}
+	img := m.usable(ctx, r, spec)
+	if img != nil {
+		m.event(r, corev1.EventTypeWarning, "RegistryUnavailable", fmt.Sprintf("Using the image %q that is on the node, which may be out of date, because its registry is unavailable: %v", r.Image, why))
+	}
+	return img
+}
+
+// usable returns the image on the node if the pod has access to it, nil otherwise.
+func (m *Manager) usable(ctx context.Context, r Request, spec *runtimeapi.ImageSpec) *runtimeapi.Image {
 	present, err := m.images.ImageStatus(ctx, &runtimeapi.ImageStatusRequest{Image: spec})
-	if err == nil && present.GetImage() != nil && m.accessible(r, spec.Image, present.Image) {
+	if err != nil || present.GetImage() == nil || !m.accessible(r, spec.Image, present.Image) {
+		return nil
+	}
+	return present.Image
+}
+
+// explainPullPolicy reports if only the pull policy keeps a container from using an image on the node.
+func (m *Manager) explainPullPolicy(ctx context.Context, r Request, spec *runtimeapi.ImageSpec) {
+	if r.Policy == corev1.PullAlways && m.usable(ctx, r, spec) != nil {
 		m.event(r, corev1.EventTypeWarning, "PullPolicyAlways", fmt.Sprintf("The node has the image %s, but the pull policy Always needs its registry. "+
 			"To use the node's image, set imagePullPolicy to IfNotPresent", r.Image))
 	}

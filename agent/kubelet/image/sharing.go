@@ -2,6 +2,7 @@ package image
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/distribution/reference"
@@ -27,6 +28,9 @@ func (m *Manager) pullShared(ctx context.Context, r Request, spec *runtimeapi.Im
 	}
 	if node, ok := peers.Unused(); err != nil && ok && r.Policy == corev1.PullAlways {
 		err = fmt.Errorf("%w; node %s has the image, but the pull policy Always needs its registry: set imagePullPolicy to IfNotPresent", err, node)
+	}
+	if err != nil && (peers.RegistryUnavailable() || errors.Is(classify(r.Image, err), ErrRegistryUnavailable)) {
+		err = unavailableError{err}
 	}
 	if sources = peers.Sources(); sources != "" {
 		sources = " Received " + sources + "."

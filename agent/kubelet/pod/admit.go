@@ -21,6 +21,9 @@ func (w *worker) admit() bool {
 	defer w.m.admitting.Unlock()
 	// A pod that already runs was admitted before the kubelet restarted.
 	if len(w.runtime.containers)+len(w.runtime.sandboxes) == 0 {
+		if w.m.shuttingDown.Load() {
+			return false
+		}
 		node, err := w.m.cfg.GetNode()
 		if err != nil {
 			w.wake(time.Now().Add(time.Second))

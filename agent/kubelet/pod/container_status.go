@@ -89,6 +89,7 @@ func (w *worker) containerStatus(c *corev1.Container, before *corev1.ContainerSt
 	if s.VolumeMounts == nil {
 		s.VolumeMounts = w.mountStatuses(c)
 	}
+	w.setInterrupted(&s)
 	w.setWaiting(c, &s, k.init)
 	return s
 }
@@ -134,6 +135,9 @@ func (w *worker) instanceStatus(c *corev1.Container, inst *instance, before *cor
 		s.State.Terminated = &corev1.ContainerStateTerminated{
 			ExitCode: inst.ExitCode, Reason: inst.Reason, Message: w.terminationMessage(inst),
 			StartedAt: timeOf(inst.StartedAt), FinishedAt: timeOf(inst.FinishedAt), ContainerID: s.ContainerID,
+		}
+		if w.wasInterrupted(inst) {
+			s.State.Terminated.Reason = reasonShutdown
 		}
 	case inst.State == stateUnknown && before != nil && before.State.Running != nil:
 		s.State.Terminated = &corev1.ContainerStateTerminated{
@@ -215,7 +219,7 @@ func (w *worker) setReady(c *corev1.Container, s *corev1.ContainerStatus, init b
 		}
 		if w.m.probes.Started(w.uid, c, id) {
 			s.Started = &yes
-			s.Ready = w.m.probes.Ready(w.uid, c, id)
+			s.Ready = w.shutdown == nil && w.m.probes.Ready(w.uid, c, id)
 		}
 	case init && !container.IsSidecar(c) && s.State.Terminated != nil && s.State.Terminated.ExitCode == 0:
 		s.Ready = true

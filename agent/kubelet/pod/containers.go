@@ -77,6 +77,8 @@ func (w *worker) syncInit(sandbox string) (initialized bool, start []*corev1.Con
 			return false, start
 		case now.State != stateExited:
 			return false, start
+		case w.wasInterrupted(now):
+			return false, append(start, c)
 		case now.ExitCode == 0:
 			continue
 		case shouldRestart(w.pod, c, now.ExitCode):
@@ -111,7 +113,7 @@ func (w *worker) shouldStart(c *corev1.Container, now *instance) bool {
 	case now.State != stateExited:
 		return false
 	}
-	return shouldRestart(w.pod, c, now.ExitCode) || w.stoppedForChange(now)
+	return shouldRestart(w.pod, c, now.ExitCode) || w.stoppedForChange(now) || w.wasInterrupted(now)
 }
 
 // stoppedForChange reports whether a container is stopped so that it starts again with another image or other resources.

@@ -19,7 +19,7 @@ func (w *worker) inCrashLoopBackOff(c *corev1.Container) bool {
 			break
 		}
 	}
-	if last == nil || w.stoppedForResize(last) {
+	if last == nil || w.stoppedForResize(last) || w.wasInterrupted(last) {
 		return false
 	}
 	key, now := w.crashLoopKey(c), time.Now()

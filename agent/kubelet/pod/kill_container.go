@@ -34,6 +34,21 @@ type killRequest struct {
 	order *terminationOrder
 }
 
+// killAll stops the containers of a pod, the sidecars last.
+func (w *worker) killAll(alive []*instance) {
+	grace := w.grace()
+	if w.shutdown != nil {
+		grace = min(grace, w.shutdown.grace)
+	}
+	var o *terminationOrder
+	if len(w.kills) == 0 {
+		o = newTerminationOrder(w.pod, alive)
+	}
+	for _, c := range alive {
+		w.killOne(c, killRequest{grace: grace, order: o})
+	}
+}
+
 // killOne stops a container. If it is already being stopped, only a shorter grace period has an
 // effect.
 func (w *worker) killOne(c *instance, req killRequest) {

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -98,6 +99,7 @@ type Manager struct {
 	allCounted bool
 	shares     int64
 
+	shuttingDown  atomic.Bool
 	admitting     sync.Mutex
 	durations     *durations
 	evictions     evictions

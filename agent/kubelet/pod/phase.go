@@ -168,7 +168,7 @@ func (t *tally) main(c *corev1.Container) {
 		t.running++
 	case s.State.Terminated != nil:
 		t.stop(c, s.State.Terminated)
-		if s.State.Terminated.ExitCode == 0 {
+		if s.State.Terminated.ExitCode == 0 && s.State.Terminated.Reason != reasonShutdown {
 			t.succeeded++
 		}
 	case s.State.Waiting != nil:

@@ -42,7 +42,7 @@ func shouldRestart(pod *corev1.Pod, c *corev1.Container, code int32) bool {
 }
 
 // willRestart is like shouldRestart for a terminated state. It also returns true for containers
-// that were stopped because all are restarted.
+// that were stopped because all are restarted, or for a shutdown.
 func willRestart(pod *corev1.Pod, c *corev1.Container, t *corev1.ContainerStateTerminated) bool {
-	return t.Reason == reasonRestartAll || shouldRestart(pod, c, t.ExitCode)
+	return t.Reason == reasonRestartAll || t.Reason == reasonShutdown || shouldRestart(pod, c, t.ExitCode)
 }

@@ -184,6 +184,11 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 		w.devices.reset()
 		w.start()
 		return ""
+	case "shutdown": // shutdown PRIORITY: begins to stop the pods up to it, within 10 s
+		priority, _ := strconv.ParseInt(args[1], 10, 32)
+		w.m.StopAdmitting()
+		go w.m.StopForShutdown(ctx, int32(priority), 10*time.Second)
+		return ""
 	case "evict": // evict POD GRACE MESSAGE
 		pod, err := pods.Get(ctx, args[1], metav1.GetOptions{})
 		if err != nil {

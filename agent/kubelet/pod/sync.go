@@ -44,9 +44,12 @@ func (w *worker) sync(ctx context.Context) {
 	w.m.cfg.Objects.Track(w.pod)
 	w.decideTermination()
 	w.setProbes()
-	if w.termination != nil {
+	switch {
+	case w.termination != nil:
 		w.syncTerminating()
-	} else {
+	case w.shutdown != nil:
+		w.syncShutdown()
+	default:
 		w.syncRunning()
 	}
 	w.setProbes()
@@ -161,7 +164,7 @@ func (w *worker) setProbes() {
 		running[name] = pc
 	}
 	w.m.probes.UpdatePod(w.pod, w.probeIP(), running)
-	if w.termination != nil {
+	if w.termination != nil || w.shutdown != nil {
 		w.m.probes.StopLivenessAndStartup(w.uid)
 	}
 }

@@ -33,13 +33,7 @@ func (w *worker) syncTerminating() {
 		return
 	}
 	if alive := w.runtime.alive(); len(alive) > 0 {
-		var o *terminationOrder
-		if len(w.kills) == 0 {
-			o = newTerminationOrder(w.pod, alive)
-		}
-		for _, c := range alive {
-			w.killOne(c, killRequest{grace: w.grace(), order: o})
-		}
+		w.killAll(alive)
 		return
 	}
 	if len(w.kills) > 0 {

@@ -72,6 +72,10 @@ type worker struct {
 	overLimit *Eviction
 	// termination, if not nil, is why the pod is being terminated.
 	termination *termination
+	// shutdown is set once the pod stops for a shutdown of the node. interrupted has the IDs of the containers that
+	// shutdowns have stopped; it is nil until it was read.
+	shutdown    *shutdown
+	interrupted []string
 	// awaited are closed once the pod's resources are free.
 	awaited []chan struct{}
 	// tornDown is true once everything except the dead containers has been removed.

@@ -30,14 +30,7 @@ func (m *Manager) TearDown(ctx context.Context, uid types.UID) error {
 	if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	// The mounts of subPaths keep their volumes busy.
-	if err := m.unmountBelow(ctx, filepath.Join(dir, subPathsDir)); err != nil {
-		return err
-	}
-	if err := m.tearDownDriven(ctx, uid); err != nil {
-		return err
-	}
-	if err := m.unmountBelow(ctx, dir); err != nil {
+	if err := m.Unmount(ctx, uid); err != nil {
 		return err
 	}
 	left, err := m.cfg.Mounter.MountsBelow(dir)
@@ -51,6 +44,19 @@ func (m *Manager) TearDown(ctx context.Context, uid types.UID) error {
 		return fmt.Errorf("remove the files of pod %s: %w", uid, err)
 	}
 	return nil
+}
+
+// Unmount unmounts all volumes of a pod, and keeps its files. It cannot be set up again before the next start.
+func (m *Manager) Unmount(ctx context.Context, uid types.UID) error {
+	dir := m.dir(uid)
+	// The mounts of subPaths keep their volumes busy.
+	if err := m.unmountBelow(ctx, filepath.Join(dir, subPathsDir)); err != nil {
+		return err
+	}
+	if err := m.tearDownDriven(ctx, uid); err != nil {
+		return err
+	}
+	return m.unmountBelow(ctx, dir)
 }
 
 func (m *Manager) unmountBelow(ctx context.Context, dir string) error {

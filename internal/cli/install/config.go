@@ -10,6 +10,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 	reader "sigs.k8s.io/yaml" // reads the configuration file in package cli
+
+	"skiff/internal/cli/lastgood"
+	"skiff/internal/host/runstate"
 )
 
 // ConfigFile is the configuration file that the service reads.
@@ -59,6 +62,15 @@ func (c *config) read(path string, settings []Setting) (err error) {
 // unchanged reports whether the service would read the same settings.
 func (c *config) unchanged() bool {
 	return c.text == nil || c.before != nil && bytes.Equal(c.text, c.before.Content)
+}
+
+// editedSince reports whether a process runs with other settings than those in the file.
+func (c *config) editedSince(s *runstate.State) bool {
+	var text []byte
+	if c.before != nil {
+		text = c.before.Content
+	}
+	return s.Config != "" && s.Config != lastgood.Split(text).Fingerprint()
 }
 
 // writeConfig writes the settings. The file is only for root, because it can have secrets.

@@ -130,7 +130,7 @@ func (i *installation) isOutdated() bool {
 		return false
 	}
 	s, err := runstate.Read(i.runDir())
-	return err != nil || s == nil || s.Version != version.Skiff || !i.program.unchanged || !i.config.unchanged() ||
+	return err != nil || s == nil || s.Version != version.Skiff || !i.program.unchanged || !i.config.unchanged() || i.config.editedSince(s) ||
 		i.before == nil || i.before.Outdated || !i.before.sameFiles(i.files)
 }
 

@@ -122,6 +122,8 @@ func failed(s *runstate.State) string {
 	switch {
 	case s.Phase == runstate.Failed:
 		return s.Error
+	case s.ConfigError != "":
+		return s.ConfigError
 	case s.Phase == runstate.Stopped:
 		return "it was stopped"
 	case s.Before != nil && s.Phase != runstate.Ready:

@@ -127,6 +127,9 @@ func (i *Instance) seeLog() string {
 
 // configuration reports mistakes in the configuration before the next start finds them.
 func configuration(_ context.Context, o *Options, _ *Report) []Problem {
+	if s := o.Instance.State; s != nil && s.Running() && s.ConfigError != "" {
+		return []Problem{{"an earlier configuration is in use, because the changed one does not start: " + firstLine(s.ConfigError), "correct the configuration, and restart skiff"}}
+	}
 	if o.Misconfigured == nil {
 		return nil
 	}
@@ -141,10 +144,10 @@ func archives(_ context.Context, o *Options, _ *Report) (list []Problem) {
 	return list
 }
 
-// changing are the checks whose result can change while a server or agent runs. Root is not needed for
+// changing are the checks whose result matters while a server or agent runs. Root is not needed for
 // those with true.
 var changing = map[string]bool{
-	"clock": true, "data directory": false, "address": true, "other clusters": false, "server": true, "registries": false, "volume directories": false,
+	"cgroups": true, "clock": true, "data directory": false, "address": true, "other clusters": false, "server": true, "registries": false, "volume directories": false,
 }
 
 // box reports what `skiff check` finds. If the server or agent does not run, any check may say why.

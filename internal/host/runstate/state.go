@@ -40,6 +40,10 @@ type State struct {
 	// Started is when the process started, and Since when its phase began.
 	Started time.Time `json:"started"`
 	Since   time.Time `json:"since"`
+	// Config is the fingerprint of the configuration file in use, "" if it is unknown. If that is an earlier one,
+	// ConfigError says why the present one does not start.
+	Config      string `json:"config,omitempty"`
+	ConfigError string `json:"configError,omitempty"`
 	// Steps are the parts that have started, in that order.
 	Steps []Step `json:"steps,omitempty"`
 	// Summary describes the process from Ready on.

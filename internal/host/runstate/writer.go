@@ -68,6 +68,11 @@ func (w *Writer) Step(name string, took time.Duration) {
 	w.change(func(s *State) { s.Steps = append(s.Steps, Step{name, took}) })
 }
 
+// Configured publishes State.Config and State.ConfigError.
+func (w *Writer) Configured(fingerprint, rejected string) {
+	w.change(func(s *State) { s.Config, s.ConfigError = fingerprint, rejected })
+}
+
 // Ready publishes that the process is ready.
 func (w *Writer) Ready(what Summary) {
 	w.change(func(s *State) { s.enter(Ready); s.Summary = what })

@@ -60,6 +60,9 @@ type Info struct {
 	// NodeMonitorGracePeriod is how long a node counts as alive after a heartbeat. Nodes send
 	// heartbeats four times as often. 0 lets the node choose.
 	NodeMonitorGracePeriod time.Duration
+	// ImageFallback lets containers with the pull policy Always start with the image on their node while its registry is
+	// unavailable.
+	ImageFallback bool
 	// Servers are the URLs of the API servers, https://HOST:PORT.
 	Servers []string
 	// ClientCA is the CA bundle (PEM) with which a node verifies clients of its API.
@@ -98,6 +101,7 @@ const (
 	keyClusterDomain = "cluster-domain"
 	keyOverlay       = "overlay"
 	keyNodeLease     = "node-lease"
+	keyImageFallback = "image-pull-fallback"
 	keyServers       = "servers"
 	keyClientCA      = "client-ca"
 	keyServerCA      = "server-ca"
@@ -128,6 +132,9 @@ func (i Info) ConfigMap() *corev1.ConfigMap {
 			cm.Data[key] = value
 		}
 	}
+	if i.ImageFallback {
+		cm.Data[keyImageFallback] = "true"
+	}
 	return cm
 }
 
@@ -147,6 +154,7 @@ func FromConfigMap(cm *corev1.ConfigMap) (Info, error) {
 		ClientCA:               []byte(r.required(keyClientCA)),
 		ServerCA:               optional(cm.Data[keyServerCA]),
 		KubeletCA:              optional(cm.Data[keyKubeletCA]),
+		ImageFallback:          cm.Data[keyImageFallback] == "true",
 		Authorities:            cm.Data[keyAuthorities],
 		AddedServiceCIDRs:      list(&r, keyAddedCIDRs, netip.ParsePrefix),
 	}

@@ -53,6 +53,8 @@ type Pull struct {
 	hint     string
 	// unused are the nodes that could have replaced the registry, if byName had been true.
 	unused []string
+	// unavailable is true if the registry was Unavailable when it was last asked.
+	unavailable bool
 	// private is true if the registry may have seen credentials of the node.
 	private bool
 	// turns end the node's turns to pull the image.
@@ -94,6 +96,7 @@ func FromContext(ctx context.Context) *Pull {
 func (p *Pull) Find(ctx context.Context, platform string, registry Registry) (Descriptor, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.unavailable = registry == Unavailable
 	if p.found != nil {
 		return p.found.Root, true
 	}
@@ -233,6 +236,13 @@ func (p *Pull) Found() (secret *Secret, found bool) {
 		return nil, false
 	}
 	return p.found.Secret, true
+}
+
+// RegistryUnavailable reports whether the registry could not say what the image's name means, without having refused to.
+func (p *Pull) RegistryUnavailable() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.unavailable
 }
 
 // Unused returns a node that has the image, if the registry has failed and the pull was not allowed to do without it.

@@ -69,13 +69,22 @@ func (h *Host) launch(command string, args []string) {
 // AwaitReady returns when the launched server or agent has reported that it is ready.
 func (h *Host) AwaitReady() {
 	h.t.Helper()
+	if err := h.Outcome(); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// Outcome is like AwaitReady, but returns the error.
+func (h *Host) Outcome() error {
 	p := h.process
 	select {
 	case <-p.ready:
+		return nil
 	case <-p.ended:
-		h.t.Fatalf("%s: %s exited: %v", h.Name, p.name, p.err)
+		h.process = nil
+		return fmt.Errorf("%s: %s exited: %v", h.Name, p.name, p.err)
 	case <-time.After(startTimeout):
-		h.t.Fatalf("%s: %s was not ready within %s", h.Name, p.name, startTimeout)
+		return fmt.Errorf("%s: %s was not ready within %s", h.Name, p.name, startTimeout)
 	}
 }
 

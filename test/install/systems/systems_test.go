@@ -50,6 +50,9 @@ func TestLifeOfABox(t *testing.T) {
 			// Without an init system that skiff knows, the user has to start it at boot.
 			if line := backgroundLine.FindStringSubmatch(installed); line != nil {
 				one.Run("sh", "-c", line[1])
+			} else if before.version == next.version {
+				one.Eventually("the end of a graceful shutdown", "skiff", "kubectl", "wait", "pod", "-l", "app=web", "--timeout=5s",
+					"--for=jsonpath={.status.containerStatuses[0].lastState.terminated.reason}=NodeShutdown")
 			}
 			one.ready(t, "one")
 
