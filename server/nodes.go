@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
 	"net/netip"
 	"strconv"
 
@@ -21,6 +22,7 @@ import (
 	"skiff/server/cluster/join"
 	"skiff/server/cluster/membership"
 	"skiff/server/cluster/nodeconn"
+	"skiff/server/registry"
 )
 
 // makeCluster creates what connects this server to the nodes, manages the other servers, and backs up the cluster.
@@ -103,7 +105,10 @@ func (cp *controlPlane) makeNode() error {
 	if cfg.DisableAgent {
 		return nil
 	}
-	own := apiclient.AsProgram("kubelet", apiclient.InProcess(cp.handler(), as("system:node:"+cfg.NodeName, user.NodesGroup)))
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		cp.api.ServeHTTP(w, r.WithContext(registry.WithOwnNode(r.Context())))
+	})
+	own := apiclient.AsProgram("kubelet", apiclient.InProcess(handler, as("system:node:"+cfg.NodeName, user.NodesGroup)))
 	clientset, err := kubernetes.NewForConfig(own)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"skiff/agent/kubelet/pod"
 	"skiff/agent/kubelet/rootdir"
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/distribution"
@@ -85,6 +86,14 @@ func stopContainers(ctx context.Context, dataDir, from string, in instance.Insta
 	c.Shared, c.Keep = distribution.Exists(), []string{c.Root}
 	if in.RunDir() == instance.Of(dataDir).RunDir() {
 		c.Keep = append(c.Keep, c.Run) // it has the state of this process
+	}
+	for uid, ids := range containerd.Running(c) {
+		if !datadir.IsPodDir(uid) {
+			continue
+		}
+		if err := pod.RecordInterrupted(filepath.Join(dataDir, "pods", uid), ids); err != nil && !errors.Is(err, os.ErrNotExist) {
+			slog.Warn("cannot record the stop; the pod's restart policy decides whether it runs again", "pod", uid, "err", err)
+		}
 	}
 	stopped = containerd.Terminate(ctx, c)
 	return stopped, errors.Join(StopIngress(in), containerd.Purge(ctx, c), overlay.Remove(in.Overlay()), wellknown.Unmount(from))

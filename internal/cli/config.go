@@ -14,6 +14,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"skiff/internal/cli/lastgood"
 	"skiff/internal/kube/configfile"
 )
 
@@ -119,6 +120,25 @@ func dataDir(c *cli.Context) (string, error) {
 		return "", err
 	}
 	return absoluteDataDir(c)
+}
+
+// dataDirDespiteTypos is like dataDir, for commands that have to work while the process runs with earlier settings. It only
+// warns of other mistakes.
+func dataDirDespiteTypos(c *cli.Context) (string, error) {
+	if err := loadConfig(c); err != nil && !errors.Is(err, fs.ErrPermission) {
+		text, readErr := os.ReadFile(c.String(flagConfig))
+		if readErr != nil || strings.Contains(err.Error(), flagDataDir) || applyLines(c, lastgood.Split(text)[flagDataDir]) != nil {
+			return "", err // it may mean another cluster
+		}
+		printError(c.App.ErrWriter, fmt.Errorf("warning: %w", err))
+	}
+	return absoluteDataDir(c)
+}
+
+// applyLines applies a part of the configuration file.
+func applyLines(c *cli.Context, lines string) error {
+	values, err := parseConfig(c.String(flagConfig), []byte(lines))
+	return errors.Join(append(applyConfig(c, c.String(flagConfig), values, configKeys()), err)...)
 }
 
 func absoluteDataDir(c *cli.Context) (string, error) {

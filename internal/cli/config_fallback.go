@@ -49,15 +49,15 @@ func chooseConfig(c *cli.Context, as datadir.Role) configInUse {
 		dir = fmt.Sprint(values[flagDataDir])
 	}
 	path := filepath.Join(dir, datadir.LastGoodConfigFile)
-	text, err := os.ReadFile(path)
-	good := lastgood.Split(text)
+	kept, err := os.ReadFile(path)
+	good := lastgood.Split(kept)
 	// Somebody at a terminal would rather correct the mistake.
 	if readErr != nil || err != nil || maps.Equal(good, now) || isTerminal(c.App.Writer) {
 		return configInUse{settings: now}
 	}
 	args, _ := c.App.Metadata[argumentsKey].([]string)
 	why := cmp.Or(checkConfig(as, args), repeatedFailure(dir, now))
-	if _, found := lastgood.Obstacle(good, now, configKeys()); why == nil || found {
+	if _, found := lastgood.Obstacle(good, now, configKeys()); why == nil || found || applyLines(c, lastgood.Token(text)) != nil {
 		return configInUse{settings: now}
 	}
 	return configInUse{good, path, why.Error()}

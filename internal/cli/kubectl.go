@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -35,14 +33,7 @@ func kubectlCommand() *cli.Command {
 
 // runKubectl replaces this process with kubectl, so that kubectl gets the signals and the terminal.
 func runKubectl(c *cli.Context) error {
-	// The server may still run with the settings from before a typo.
-	if err := loadConfig(c); err != nil && !errors.Is(err, fs.ErrPermission) {
-		if strings.Contains(err.Error(), flagDataDir) || errors.Is(err, fs.ErrNotExist) { // it may mean another cluster
-			return err
-		}
-		printError(c.App.ErrWriter, fmt.Errorf("warning: %w", err))
-	}
-	data, err := absoluteDataDir(c)
+	data, err := dataDirDespiteTypos(c)
 	if err != nil {
 		return err
 	}

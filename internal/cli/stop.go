@@ -41,7 +41,7 @@ func runStop(c *cli.Context, all bool) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
-	dir, err := dataDir(c)
+	dir, err := dataDirDespiteTypos(c)
 	if err != nil {
 		return err
 	}

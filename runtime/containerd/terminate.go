@@ -3,8 +3,10 @@ package containerd
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -33,4 +35,18 @@ func Terminate(ctx context.Context, c PurgeConfig) bool {
 		time.Sleep(20 * time.Millisecond)
 	}
 	return len(main) > 0
+}
+
+// Running returns the IDs of the containers that Terminate would stop, by the UIDs of their pods.
+func Running(c PurgeConfig) map[string][]string {
+	pods := map[string][]string{}
+	dirs, _ := c.cgroups() // Purge reports errors
+	for _, dir := range dirs {
+		uid, ok := strings.CutPrefix(filepath.Base(filepath.Dir(dir)), "pod")
+		pids, _ := processesIn(func() ([]string, error) { return []string{dir}, nil })
+		if id := filepath.Base(dir); ok && len(pids) > 0 && !slices.Contains(pods[uid], id) {
+			pods[uid] = append(pods[uid], id)
+		}
+	}
+	return pods
 }

@@ -42,7 +42,7 @@ func (s staleFallback) List(ctx context.Context, prefix string, opts store.ListO
 // shouldRetry reports whether a read failed because of a missing quorum and may be retried
 // without one. It sets opts for the retry.
 func (s staleFallback) shouldRetry(ctx context.Context, err error, opts *store.ReadOptions) bool {
-	if opts.Stale || !errors.Is(err, store.ErrUnavailable) || s.exceptNodes && byNode(ctx) && !forToken(ctx) {
+	if opts.Stale || !errors.Is(err, store.ErrUnavailable) || s.exceptNodes && byNode(ctx) && !forOwnToken(ctx) {
 		return false
 	}
 	opts.Stale = true
@@ -55,9 +55,16 @@ func byNode(ctx context.Context) bool {
 	return ok && slices.Contains(u.GetGroups(), user.NodesGroup)
 }
 
-// forToken reports whether a pod is only read to bind a token to it. Without tokens, a server that boots alone could not
-// start its pods. The token is of no use where the pod is known to be gone.
-func forToken(ctx context.Context) bool {
+type ownNodeKey struct{}
+
+// WithOwnNode marks a request of the node in this server's process.
+func WithOwnNode(ctx context.Context) context.Context {
+	return context.WithValue(ctx, ownNodeKey{}, true)
+}
+
+// forOwnToken reports whether a pod of this server's node is only read to bind a token to it. Without tokens, a server that
+// boots alone could not start its pods. Agents have saved theirs.
+func forOwnToken(ctx context.Context) bool {
 	info, ok := request.RequestInfoFrom(ctx)
-	return ok && info.Resource == "serviceaccounts" && info.Subresource == "token"
+	return ok && ctx.Value(ownNodeKey{}) != nil && info.Resource == "serviceaccounts" && info.Subresource == "token"
 }

@@ -165,6 +165,16 @@ func TestBootWithBadConfiguration(t *testing.T) {
 		}
 		h.Stop()
 	}
+	write(t, h.ConfigFile, good+"token: 0123456789abcdef\nmax-pods: [")
+	old := h.Token()
+	h.Start()
+	if h.Token() == old {
+		t.Error("the join token was not replaced")
+	}
+	h.Skiff("stop")
+	if err := h.Wait(); err != nil {
+		t.Error(err)
+	}
 	write(t, h.ConfigFile, good+"anonymus-auth: false")
 	refused(t, h.Run("skiff", "server"), 2, "unknown key")
 	// systemd tries again after exit code 1.

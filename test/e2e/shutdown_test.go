@@ -36,6 +36,12 @@ func TestStopAll(t *testing.T) {
 	if got := h.Kubectl("exec", "-n", "kube-system", "job", "--", "cat", "/data/starts"); got != "start\nstart\n" {
 		t.Errorf("the emptyDir has %q", got)
 	}
+
+	h.Stop()
+	h.Skiff("stop", "--all")
+	h.Start()
+	wait("jsonpath={.status.containerStatuses[0].restartCount}=2")
+	wait("condition=Ready")
 }
 
 const talkingPod = `---

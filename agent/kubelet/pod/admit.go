@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +21,7 @@ func (w *worker) admit() bool {
 	w.m.admitting.Lock()
 	defer w.m.admitting.Unlock()
 	// A pod that already runs was admitted before the kubelet restarted.
-	if len(w.runtime.containers)+len(w.runtime.sandboxes) == 0 {
+	if len(w.runtime.containers)+len(w.runtime.sandboxes) == 0 && !w.hasRunHere() {
 		if w.m.shuttingDown.Load() {
 			return false
 		}
@@ -41,6 +42,15 @@ func (w *worker) admit() bool {
 	w.admitted = true
 	w.publish() // the next admission must count this pod
 	return true
+}
+
+// hasRunHere reports whether the pod has had containers on this box, even if the runtime has lost them.
+func (w *worker) hasRunHere() bool {
+	if !slices.ContainsFunc(w.pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool { return s.ContainerID != "" }) {
+		return false
+	}
+	_, err := os.Stat(w.m.cfg.Node.PodDir(w.uid))
+	return err == nil
 }
 
 // reject ends a pod that has not been started.

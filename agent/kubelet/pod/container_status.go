@@ -48,6 +48,9 @@ func (w *worker) containerStatuses(specs []corev1.Container, old []corev1.Contai
 			}
 		}
 		s := w.containerStatus(c, before, k)
+		if k.init && s.State.Terminated == nil && w.completedForGood(c, before) {
+			s = *before
+		}
 		w.setReady(c, &s, k.init)
 		if !k.init {
 			w.setDeviceHealth(&s, before)

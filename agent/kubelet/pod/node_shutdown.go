@@ -105,8 +105,18 @@ func (w *worker) beginUnmount() {
 	})
 }
 
+const interruptedName = "interrupted.json"
+
 func (w *worker) interruptedFile() string {
-	return filepath.Join(w.m.cfg.Node.PodDir(w.uid), "interrupted.json")
+	return filepath.Join(w.m.cfg.Node.PodDir(w.uid), interruptedName)
+}
+
+// RecordInterrupted is for containers that are about to be stopped while no kubelet runs. dir is their pod's directory.
+func RecordInterrupted(dir string, ids []string) error {
+	var earlier []string
+	path := filepath.Join(dir, interruptedName)
+	err := atomicfile.ReadJSON(path, &earlier)
+	return errors.Join(err, atomicfile.WriteJSON(path, append(earlier, ids...)))
 }
 
 // recordInterrupted notes on disk that containers are about to be stopped. Their exit codes then say nothing about their
@@ -135,6 +145,12 @@ func (w *worker) wasInterrupted(i *instance) bool {
 			w.log().Warn("cannot read which containers a shutdown has stopped; the pod's restart policy decides whether they run again", "err", err)
 		}
 	}
+	// If the disk was full, only the API knows.
+	if s := findStatus(w.pod, i.Metadata.GetName()); s != nil {
+		if t := s.LastTerminationState.Terminated; t != nil && t.Reason == reasonShutdown && t.ContainerID == w.m.id(i.Id) {
+			return true
+		}
+	}
 	return slices.Contains(w.interrupted, i.Id)
 }
 
@@ -146,4 +162,10 @@ func (w *worker) setInterrupted(s *corev1.ContainerStatus) {
 		s.LastTerminationState = s.State
 		s.State = corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: reasonShutdown, Message: messageShutdown}}
 	}
+}
+
+// completedForGood reports whether the API insists that an init container stays terminated, although it runs again in the
+// new sandbox after a boot.
+func (w *worker) completedForGood(c *corev1.Container, before *corev1.ContainerStatus) bool {
+	return before != nil && before.State.Terminated != nil && before.State.Terminated.ExitCode == 0 && !shouldRestart(w.pod, c, 0) && !hasRestartAllRule(w.pod)
 }

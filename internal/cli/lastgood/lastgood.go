@@ -18,8 +18,21 @@ type Settings map[string]string
 
 var keyOfLine = regexp.MustCompile(`^\s*(?:--)?["']?([A-Za-z][\w-]*)["']?(?:\s*:\s|\s*=|\s+\S|:[^/])`)
 
-// Split leaves out comments, and the join token, which is a secret that only the first start needs.
+// Split leaves out comments, and the join token: it is a secret, and an earlier one must never come back.
 func Split(text []byte) Settings {
+	all := split(text)
+	delete(all, "token")
+	delete(all, "token-file")
+	return all
+}
+
+// Token returns the lines that set the join token.
+func Token(text []byte) string {
+	all := split(text)
+	return all["token"] + all["token-file"]
+}
+
+func split(text []byte) Settings {
 	all, key := Settings{}, ""
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimRight(line, " \t\r\n") + "\n"
@@ -31,8 +44,6 @@ func Split(text []byte) Settings {
 		}
 		all[key] += line
 	}
-	delete(all, "token")
-	delete(all, "token-file")
 	return all
 }
 
@@ -57,7 +68,7 @@ var revertible = []string{
 }
 
 // protective finds what may be meant as a protection in lines whose key is not understood.
-var protective = regexp.MustCompile(`(?i)auth|oidc|crypt|audit|secret|token|cert|admission|secur|data.?dir`)
+var protective = regexp.MustCompile(`(?i)auth|oidc|crypt|audit|secret|token|cert|admission|secur|seccomp|tls|data|backup|volume|storage`)
 
 // Obstacle returns a key whose change from good to now must not be taken back, and false if there is none. A mistyped key
 // counts as the nearest of the known ones.

@@ -19,6 +19,7 @@ func TestObstacle(t *testing.T) {
 		good + "tls-san: a data-dir: /b":           "data-dir",
 		good + "backup-keep: 1OO":                  "backup-keep",
 		good + "kube-apiserver-arg:\n- oidc-url=x": "kube-apiserver-arg",
+		good + "backup: s3://x":                    "backup",
 		"{max-pods: 10}":                           "",
 	} {
 		got, found := Obstacle(Split([]byte(good)), Split([]byte(now)), known)
