@@ -1,21 +1,28 @@
 package kubelet
 
 import (
+	"sync"
 	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes/scheme"
 	typedv1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/tools/record"
+
+	"skiff/internal/host/memory"
 )
 
 // events records the events of the node and its pods.
 type events struct {
-	recorder    record.EventRecorder
+	recorder record.EventRecorder
+	ref      atomic.Pointer[corev1.ObjectReference]
+	deps     Deps
+
+	mu          sync.Mutex
 	broadcaster record.EventBroadcaster
-	ref         atomic.Pointer[corev1.ObjectReference]
-	deps        Deps
+	recording   watch.Interface
 }
 
 func newEvents(cfg Config, deps Deps) *events {
@@ -23,7 +30,8 @@ func newEvents(cfg Config, deps Deps) *events {
 	// Like upstream, use the node's name in place of its UID until that is known.
 	e.setNodeRef(cfg.NodeName, types.UID(cfg.NodeName))
 	if e.recorder == nil {
-		e.broadcaster = record.NewBroadcaster()
+		// The caches of similar events have room for this node's pods, not for 4,096.
+		e.broadcaster = record.NewBroadcaster(record.WithCorrelatorOptions(record.CorrelatorOptions{LRUCacheSize: 4 * cfg.Options.MaxPods}))
 		e.recorder = e.broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "kubelet", Host: cfg.NodeName})
 	}
 	return e
@@ -31,15 +39,38 @@ func newEvents(cfg Config, deps Deps) *events {
 
 // start writes events with the client until stop is called.
 func (e *events) start() {
-	if e.broadcaster != nil {
-		e.broadcaster.StartRecordingToSink(&typedv1.EventSinkImpl{Interface: e.deps.Client.CoreV1().Events("")})
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.broadcaster == nil {
+		return
 	}
+	sink := &eventSink{EventSink: &typedv1.EventSinkImpl{Interface: e.deps.Client.CoreV1().Events("")}}
+	earlier := e.recording
+	// Only a new recording forgets earlier events.
+	sink.burst.Size, sink.burst.Over = 128, e.start
+	if e.recording = e.broadcaster.StartRecordingToSink(sink); earlier != nil {
+		earlier.Stop()
+	}
+}
+
+// eventSink counts new events.
+type eventSink struct {
+	record.EventSink
+	burst memory.Burst
+}
+
+func (s *eventSink) Create(event *corev1.Event) (*corev1.Event, error) {
+	s.burst.Add(1)
+	return s.EventSink.Create(event)
 }
 
 // stop ends recording. It must be called after everything that records events has stopped.
 func (e *events) stop() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	if e.broadcaster != nil {
 		e.broadcaster.Shutdown()
+		e.broadcaster = nil
 	}
 }
 

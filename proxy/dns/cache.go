@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"skiff/internal/host/memory"
 )
 
 const (
@@ -97,7 +99,7 @@ func (r *responseCache) put(q question, msg *dns.Msg) {
 		r.remove(e)
 	}
 	r.entries[q] = r.recent.PushFront(&cached{q, msg.Copy(), now, now.Add(keep)})
-	if r.recent.Len() > cacheSize {
+	if r.recent.Len() > memory.Scale(cacheSize) {
 		r.remove(r.recent.Back())
 	}
 }

@@ -93,6 +93,7 @@ func runChild(ctx context.Context, args []string, drop func(string, confine.User
 	slog.SetDefault(c.out.logger())
 	c.server = newServer(Config{Logger: slog.Default()})
 	memory.StartGCPacer()
+	memory.LimitReadahead()
 	debug.SetMemoryLimit(memoryLimit() / 4 * 3) // the rest is for the executable and the kernel's buffers
 	_ = os.WriteFile("/proc/self/comm", []byte(ProcessName), 0)
 	_ = memory.Release() // what the initialization of all of Skiff's packages has left; it only costs memory

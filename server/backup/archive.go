@@ -30,6 +30,8 @@ const (
 	// workFactor is the logarithm of scrypt's cost. 2^15 takes 32 MiB of memory and a tenth of a
 	// second, which small machines can afford. The default takes 256 MiB.
 	workFactor = 15
+	// randomWorkFactor takes 1 MiB, which even the smallest box can spare while it runs pods.
+	randomWorkFactor = 10
 )
 
 // Header describes where and when an archive was made.
@@ -57,6 +59,8 @@ type Contents struct {
 	Files map[string][]byte
 	// State writes the cluster's state.
 	State func(io.Writer) error
+	// RandomPassphrase is true if Skiff has generated the passphrase, so that guessing need not be slowed down.
+	RandomPassphrase bool
 }
 
 // Write writes an archive encrypted with the passphrase.
@@ -66,6 +70,9 @@ func Write(w io.Writer, passphrase string, c Contents) error {
 		return err
 	}
 	to.SetWorkFactor(workFactor)
+	if c.RandomPassphrase {
+		to.SetWorkFactor(randomWorkFactor)
+	}
 	sealed, err := age.Encrypt(w, to)
 	if err != nil {
 		return err

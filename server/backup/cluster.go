@@ -110,6 +110,7 @@ func (s *Server) prepare(passphrase string) (write func(context.Context, io.Writ
 	if err = errors.Join(err, s.Check()); err != nil {
 		return nil, fmt.Errorf("back up: %w", err)
 	}
+	random := passphrase == "" && s.Options.passphrase == ""
 	if passphrase == "" {
 		passphrase, err = regularPassphrase(s.DataDir, s.Options.passphrase)
 		if err == nil && s.Options.passphrase != "" && passphrase != s.Options.passphrase {
@@ -124,7 +125,7 @@ func (s *Server) prepare(passphrase string) (write func(context.Context, io.Writ
 	return func(ctx context.Context, w io.Writer) error {
 		return Write(w, passphrase, Contents{
 			Header: Header{Time: time.Now().UTC(), Node: s.Node, Cluster: s.Store.Cluster(), Authority: s.PKI.Server.Hash(), Address: s.Address()},
-			Files:  contents,
+			Files:  contents, RandomPassphrase: random,
 			State: func(w io.Writer) error {
 				if _, err := s.Store.Backup(ctx, w); err != nil {
 					return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"skiff/internal/host/memory"
 	"skiff/store/mvcc"
 )
 
@@ -65,6 +66,9 @@ type FSM struct {
 	markPath string
 
 	flusher flusher
+	// burstIsOver asks for a flush, which frees the changes of a burst.
+	burst       memory.Burst
+	burstIsOver atomic.Bool
 	// closing counts the state files that were replaced by a snapshot and are still being read.
 	closing sync.WaitGroup
 }
@@ -80,7 +84,7 @@ type Result struct {
 // an empty one, which raft then restores.
 func Open(cfg Config) (*FSM, error) {
 	cfg.FlushEntries = cmp.Or(cfg.FlushEntries, defaultFlushEntries)
-	cfg.FlushBytes = cmp.Or(cfg.FlushBytes, defaultFlushBytes)
+	cfg.FlushBytes = cmp.Or(cfg.FlushBytes, max(1<<20, memory.Scale(defaultFlushBytes))) // each flush wears the disk
 	f := &FSM{cfg: cfg, markPath: filepath.Join(cfg.Dir, markFile)}
 	trusted, err := f.openMark()
 	if err != nil {
@@ -92,6 +96,7 @@ func Open(cfg Config) (*FSM, error) {
 	}
 	f.setPosition(pos)
 	f.state = mvcc.NewState(f.backend, pos.revision, cfg.History)
+	f.burst.Size, f.burst.Over = defaultFlushEntries/8, func() { f.burstIsOver.Store(true) }
 	f.flusher.start(f.backend, cfg.Logger)
 	return f, nil
 }
@@ -136,6 +141,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	f.logBytes += uint64(bytes)
 	f.sizes.logged.Add(int64(bytes))
 	f.state.EndBatch()
+	f.burst.Add(len(logs))
 	f.maybeFlush()
 	if f.cfg.Applied != nil {
 		f.cfg.Applied(len(logs), bytes)
@@ -191,7 +197,7 @@ func (f *FSM) Servers() (raft.Configuration, uint64, bool) {
 func (f *FSM) maybeFlush() {
 	_, bytes := f.backend.pending()
 	f.sizes.active.Store(int64(bytes))
-	if f.entries < f.cfg.FlushEntries && bytes < f.cfg.FlushBytes {
+	if f.entries < f.cfg.FlushEntries && bytes < f.cfg.FlushBytes && !f.burstIsOver.Swap(false) {
 		return
 	}
 	if bytes > 4*f.cfg.FlushBytes {

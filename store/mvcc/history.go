@@ -2,10 +2,12 @@ package mvcc
 
 import (
 	"context"
+	"slices"
 	"sort"
 	"strings"
 	"sync"
 
+	"skiff/internal/host/memory"
 	"skiff/store"
 )
 
@@ -17,8 +19,7 @@ type Limits struct {
 	Bytes int
 }
 
-// The defaults of Limits cover some minutes of a busy small cluster. Time-based compaction frees
-// the memory after a burst.
+// The defaults of Limits cover some minutes of a busy small cluster. A box with less than 2 GiB has less.
 const (
 	DefaultEvents = 50_000
 	DefaultBytes  = 16 << 20
@@ -33,6 +34,12 @@ const (
 	maxLogs = 4096
 )
 
+// calmLimits are what is kept when a burst is over: at least all that has happened since. A client that is further behind
+// can list in peace.
+var calmLimits = Limits{Events: 1024, Bytes: burstBytes / 8}
+
+const burstBytes = 1 << 20
+
 // eventOverhead is the approximate size of an Event without its key and values.
 const eventOverhead = 160
 
@@ -41,7 +48,7 @@ func (l Limits) withDefaults() Limits {
 		l.Events = DefaultEvents
 	}
 	if l.Bytes <= 0 {
-		l.Bytes = DefaultBytes
+		l.Bytes = max(memory.Scale(DefaultBytes), 4<<20) // a few of the largest objects
 	}
 	return l
 }
@@ -122,10 +129,11 @@ type history struct {
 	resets int
 	dirty  []*eventLog
 	closed bool
+	burst  memory.Burst
 }
 
 func newHistory(revision int64, limits Limits) *history {
-	return &history{
+	h := &history{
 		limits:    limits.withDefaults(),
 		all:       &eventLog{lost: revision},
 		resources: map[string]*eventLog{},
@@ -133,6 +141,8 @@ func newHistory(revision int64, limits Limits) *history {
 		floor:     revision,
 		revision:  revision,
 	}
+	h.burst.Size, h.burst.Over = burstBytes, h.shrink
+	return h
 }
 
 // resourceOf returns the first path segment of key, and whether a slash ends it.
@@ -156,13 +166,20 @@ func (h *history) add(events []*store.Event, revision int64) {
 		l := h.logOf(e.Key)
 		l.push(e)
 		h.all.push(e)
+		h.burst.Add(size(e))
 		h.markDirty(l)
 	}
 	h.revision = revision
 	h.markDirty(h.all)
-	for len(h.all.events) > 1 && h.limits.exceededBy(h.all, 1) {
-		h.evict()
-	}
+	h.trim(h.limits)
+}
+
+// shrink frees the memory of a burst.
+func (h *history) shrink() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.trim(calmLimits)
+	h.all.events, h.reserve.events = slices.Clone(h.all.events), slices.Clone(h.reserve.events)
 }
 
 func (h *history) markDirty(l *eventLog) {
@@ -172,14 +189,17 @@ func (h *history) markDirty(l *eventLog) {
 	}
 }
 
-// evict drops the oldest event, or moves it to the reserve.
-func (h *history) evict() {
-	e := h.all.pop()
-	if l := h.logOf(e.Key); h.limits.exceededBy(l, quietShare) {
-		l.drop(e.Revision)
-		return
+// trim drops the oldest events that exceed limits, or moves them to the reserve.
+func (h *history) trim(limits Limits) {
+	for len(h.all.events) > 1 && limits.exceededBy(h.all, 1) {
+		e := h.all.pop()
+		if l := h.logOf(e.Key); limits.exceededBy(l, quietShare) {
+			l.drop(e.Revision)
+		} else {
+			h.reserve.push(e)
+		}
 	}
-	for h.reserve.push(e); h.limits.exceededBy(&h.reserve, reserveShare); {
+	for limits.exceededBy(&h.reserve, reserveShare) {
 		oldest := h.reserve.pop()
 		h.logOf(oldest.Key).drop(oldest.Revision)
 	}

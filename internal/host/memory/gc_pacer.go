@@ -12,10 +12,14 @@ import (
 const (
 	// interval is the minimum time between collections, unless the heap doubles sooner.
 	interval = 10 * time.Second
+	// afterBurst is when histories and caches have dropped most of what a burst has left in them.
+	afterBurst = 2*CalmTime + interval
 	// maxPercent is Go's default: the heap may double between collections.
 	maxPercent = 100
 	// minPercent limits the cost of collections if the heap is large.
 	minPercent = 20
+	// codeRoom is the memory that no heap can have, because the code needs it.
+	codeRoom = 32 << 20
 	// startRoom limits the room for growth during a process's first startAllocations bytes, which is
 	// about what a server allocates to start. What survives the start stays for good, and Go cannot
 	// move it: the more garbage lies between these objects, the more pages they keep in use.
@@ -36,7 +40,7 @@ func StartGCPacer() {
 		debug.SetMemoryLimit(Total() / 3 * 2)
 	}
 	if os.Getenv("GOGC") == "" {
-		p := &gcPacer{percent: maxPercent, set: func(percent int) { debug.SetGCPercent(percent) }, ceiling: uint64(Total() / 3), read: readHeap, release: debug.FreeOSMemory}
+		p := &gcPacer{percent: maxPercent, set: func(percent int) { debug.SetGCPercent(percent) }, ceiling: uint64(max(Total()-codeRoom, 3) / 3), read: readHeap, release: debug.FreeOSMemory}
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.at, p.seen = time.Now(), p.read()
@@ -66,6 +70,8 @@ type gcPacer struct {
 	at      time.Time
 	seen    heap
 	again   *time.Timer
+	// burst is true if there has been one since the last release.
+	burst bool
 }
 
 // sentinel is an object that the next collection frees.
@@ -81,8 +87,15 @@ func (g *gcPacer) collected() {
 // idle is called after an interval without a collection. After a burst, it returns unused memory to
 // the kernel, which would take the runtime itself minutes.
 func (g *gcPacer) idle() {
-	if g.adjust() == minPercent {
-		g.release()
+	if g.adjust() > minPercent {
+		return
+	}
+	g.release()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.burst && g.percent == minPercent {
+		g.burst = false
+		time.AfterFunc(afterBurst, g.idle)
 	}
 }
 
@@ -97,12 +110,14 @@ func (g *gcPacer) adjust() int {
 	if g.ceiling > 0 {
 		percent = min(percent, percentOf(float64(g.ceiling)-float64(seen.base), seen.base))
 	}
+	shrunk := seen.base < g.seen.base-g.seen.base/8
 	g.at, g.seen = now, seen
+	g.burst = g.burst || percent == maxPercent && seen.allocated >= 2*startAllocations
 	if percent != g.percent {
 		g.percent = percent
 		g.set(percent)
 	}
-	if percent > minPercent {
+	if percent > minPercent || shrunk {
 		g.again.Reset(interval) // it may be long until the next collection
 	}
 	return percent

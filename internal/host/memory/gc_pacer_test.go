@@ -31,7 +31,7 @@ func TestPercentFor(t *testing.T) {
 }
 
 // TestCalm checks that GOGC is reduced after a burst without another collection, that memory is
-// released once, and that the pacer is idle after that.
+// released then and when caches have shrunk, and that the pacer is idle after that.
 func TestCalm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var set []int
@@ -49,10 +49,15 @@ func TestCalm(t *testing.T) {
 		if want := []int{maxPercent, minPercent}; !slices.Equal(set, want) {
 			t.Errorf("set to %v, want %v", set, want)
 		}
+		if released != 1 {
+			t.Errorf("handed back %d times after the burst", released)
+		}
+		time.Sleep(afterBurst)
+		synctest.Wait()
 		before := looked
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		if looked != before || released != 1 {
+		if looked != before || released != 2 {
 			t.Errorf("looked %d times at rest, handed back %d times", looked-before, released)
 		}
 	})

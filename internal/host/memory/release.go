@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,6 +22,41 @@ import (
 func Release() error {
 	// The garbage collector reads the executable's tables, so it runs first.
 	debug.FreeOSMemory()
+	if !lockCode.Load() {
+		return onExecutable(unix.SYS_MADVISE, unix.MADV_DONTNEED)
+	}
+	err := errors.Join(onExecutable(unix.SYS_MUNLOCK, 0), onExecutable(unix.SYS_MADVISE, unix.MADV_DONTNEED))
+	if onExecutable(unix.SYS_MLOCK2, mlockOnFault) != nil {
+		return err // in a container without CAP_IPC_LOCK
+	}
+	// The kernel would read each gap around a missing page with a request of its own.
+	return errors.Join(err, onExecutable(unix.SYS_MADVISE, unix.MADV_RANDOM))
+}
+
+// tinyBox is the memory in bytes below which there is no room for what is around the code that runs.
+const tinyBox = 192 << 20
+
+const mlockOnFault = 1 // see mlock2(2)
+
+var lockCode atomic.Bool
+
+// LockCode keeps the pages of the executable that are used after the next Release in memory, unless the box is tiny. When
+// memory runs out, the kernel drops them long before it kills anything, and the process then mostly waits for the disk.
+func LockCode() (locks bool) {
+	lockCode.Store(Total() >= tinyBox)
+	return lockCode.Load()
+}
+
+// LimitReadahead makes the kernel of a tiny box read only those pages of the executable that are used. They are scattered
+// all over the file, so the 128 KiB around each of them would displace other ones, again and again.
+func LimitReadahead() {
+	if Total() < tinyBox {
+		_ = onExecutable(unix.SYS_MADVISE, unix.MADV_RANDOM) // it is only slower without
+	}
+}
+
+// onExecutable makes a system call with the address and the length of each read-only mapping of the executable.
+func onExecutable(call, argument uintptr) error {
 	maps, err := os.ReadFile("/proc/self/maps")
 	if err != nil {
 		return err
@@ -30,8 +66,8 @@ func Release() error {
 		return fmt.Errorf("read /proc/self/maps: %w", err)
 	}
 	for _, m := range own {
-		if _, _, errno := unix.Syscall(unix.SYS_MADVISE, m.from, m.to-m.from, unix.MADV_DONTNEED); errno != 0 {
-			return os.NewSyscallError("madvise", errno)
+		if _, _, errno := unix.Syscall(call, m.from, m.to-m.from, argument); errno != 0 {
+			return fmt.Errorf("change the mapping at %#x: %w", m.from, errno)
 		}
 	}
 	return nil

@@ -16,6 +16,14 @@ import (
 // It is read once.
 func Total() int64 { return total() }
 
+// Scale returns the size of a cache, a history or a queue on this box: full from 2 GiB on, and proportionally less down to
+// a sixteenth, at 128 MiB.
+func Scale(full int) int { return scale(full, Total()) }
+
+func scale(full int, total int64) int {
+	return int(int64(full) * min(max(total>>20, 128), 2048) / 2048)
+}
+
 var total = sync.OnceValue(func() int64 {
 	var info unix.Sysinfo_t
 	_ = unix.Sysinfo(&info) // only fails for a bad pointer

@@ -28,3 +28,11 @@ func TestLowestLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestScale(t *testing.T) {
+	for total, want := range map[int64]int{90 << 20: 1 << 20, 512 << 20: 4 << 20, 64 << 30: 16 << 20} {
+		if got := scale(16<<20, total); got != want {
+			t.Errorf("%d MiB: got %d, want %d", total>>20, got, want)
+		}
+	}
+}

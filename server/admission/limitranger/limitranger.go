@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/cache"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
+	"skiff/internal/host/memory"
 	"skiff/server/admission"
 )
 
@@ -39,7 +40,7 @@ const (
 
 // New returns the plugin.
 func New(lister corelisters.LimitRangeLister, live Live) *Plugin {
-	return &Plugin{lister, live, cache.NewLRUExpireCache(maxNamespaces)}
+	return &Plugin{lister, live, cache.NewLRUExpireCache(memory.Scale(maxNamespaces))}
 }
 
 // Name implements admission.Plugin.

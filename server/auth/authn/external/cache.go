@@ -7,6 +7,8 @@ import (
 
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 	"k8s.io/utils/lru"
+
+	"skiff/internal/host/memory"
 )
 
 // cacheSize is the maximum number of tokens in a cache.
@@ -36,7 +38,7 @@ type entry struct {
 // cache maps tokens to results until they expire; resp is nil for rejected tokens.
 type cache struct{ *lru.Cache }
 
-func newCache() cache { return cache{lru.New(cacheSize)} }
+func newCache() cache { return cache{lru.New(memory.Scale(cacheSize))} }
 
 // get returns a cached result. It reports false if there is none, or if it has expired.
 func (c cache) get(k key, now time.Time) (*authenticator.Response, bool) {

@@ -17,6 +17,8 @@ import (
 	tokenjwt "k8s.io/apiserver/pkg/authentication/token/jwt"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/utils/lru"
+
+	"skiff/internal/host/memory"
 )
 
 // Verifier authenticates tokens signed by an Issuer. It implements authenticator.Token.
@@ -35,7 +37,7 @@ var algorithms = []jose.SignatureAlgorithm{jose.ES256, jose.ES384, jose.ES512, j
 
 // Verifier returns a Verifier for this issuer's tokens.
 func (i *Issuer) Verifier(g Getter) *Verifier {
-	return &Verifier{issuer: i, getter: g, seen: lru.New(maxSeen)}
+	return &Verifier{issuer: i, getter: g, seen: lru.New(memory.Scale(maxSeen))}
 }
 
 var errNoKey = errors.New("invalid signature, no keys found")

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -22,6 +23,7 @@ import (
 	"k8s.io/client-go/tools/reference"
 	"k8s.io/utils/clock"
 
+	"skiff/internal/host/memory"
 	"skiff/internal/kube/identity"
 )
 
@@ -67,7 +69,8 @@ type Broadcaster struct {
 	client     kubernetes.Interface
 	clock      clock.PassiveClock
 	log        *slog.Logger
-	correlator *record.EventCorrelator
+	correlator atomic.Pointer[record.EventCorrelator]
+	burst      memory.Burst
 
 	mu      sync.Mutex
 	pending []*pendingEvent
@@ -83,10 +86,15 @@ type Broadcaster struct {
 // NewBroadcaster returns a Broadcaster that writes with client.
 func NewBroadcaster(client kubernetes.Interface, c clock.PassiveClock, log *slog.Logger) *Broadcaster {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Broadcaster{
-		client: client, clock: c, log: log, ctx: ctx, cancel: cancel,
-		correlator: record.NewEventCorrelatorWithOptions(record.CorrelatorOptions{LRUCacheSize: 512, Clock: c}),
-	}
+	b := &Broadcaster{client: client, clock: c, log: log, ctx: ctx, cancel: cancel}
+	b.burst.Size, b.burst.Over = 128, b.resetCorrelator
+	b.resetCorrelator()
+	return b
+}
+
+// resetCorrelator forgets earlier events. One that recurs gets a new object.
+func (b *Broadcaster) resetCorrelator() {
+	b.correlator.Store(record.NewEventCorrelatorWithOptions(record.CorrelatorOptions{LRUCacheSize: 512, Clock: b.clock}))
 }
 
 // NewRecorder returns a recorder for events with component as their source.
@@ -147,7 +155,7 @@ func (r *recorder) record(object runtime.Object, annotations map[string]string, 
 func (b *Broadcaster) add(e *pendingEvent) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed || b.bytes >= maxPendingBytes {
+	if b.closed || b.bytes >= memory.Scale(maxPendingBytes) {
 		return
 	}
 	b.pending, b.bytes = append(b.pending, e), b.bytes+e.size
@@ -176,7 +184,7 @@ func (b *Broadcaster) send() {
 // write creates the event or increments the count of an equal one. Events that the API server
 // rejects are dropped.
 func (b *Broadcaster) write(ctx context.Context, e *corev1.Event) {
-	res, err := b.correlator.EventCorrelate(e)
+	res, err := b.correlator.Load().EventCorrelate(e)
 	if err != nil || res.Skip {
 		return
 	}
@@ -187,12 +195,13 @@ func (b *Broadcaster) write(ctx context.Context, e *corev1.Event) {
 		out, err = events.Patch(ctx, e.Name, types.StrategicMergePatchType, res.Patch, metav1.PatchOptions{})
 	}
 	if e.Count <= 1 || apierrors.IsNotFound(err) {
+		b.burst.Add(1)
 		e.ResourceVersion = ""
 		out, err = events.Create(ctx, e, metav1.CreateOptions{})
 	}
 	switch {
 	case err == nil:
-		b.correlator.UpdateState(out)
+		b.correlator.Load().UpdateState(out)
 	case apierrors.IsAlreadyExists(err), apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause), apierrors.IsNotFound(err):
 	default:
 		b.log.Debug("event dropped", "reason", e.Reason, "object", e.InvolvedObject.Name, "err", err)
