@@ -35,7 +35,9 @@ func (cp *controlPlane) makeCluster() (err error) {
 		cfg.DialLocalNode = func(ctx context.Context) (net.Conn, error) { return cp.node.DialAPI(ctx) }
 	}
 	cp.nodes = nodeconn.New(cfg)
-	cp.services = &nodeconn.ServiceDialer{Nodes: cp.nodes, Services: cp.informers.Services().Lister(), Endpoints: cp.informers.EndpointSlices().Lister()}
+	cp.services = &nodeconn.ServiceDialer{
+		Nodes: cp.nodes, Services: cp.informers.Services().Lister(), Endpoints: cp.informers.EndpointSlices().Lister(), Pods: cp.informers.Pods().Lister(),
+	}
 	cp.members = &membership.Nodes{
 		Client: cp.admin, Lister: cp.informers.Nodes().Lister(), Keys: cp.guard.NodeKeys, Rotation: cp.guard.Rotation, IsServer: cp.state.Store.IsServer,
 		Manifests: cp.files, Encryption: cp.state.Keys,

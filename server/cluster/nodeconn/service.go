@@ -23,6 +23,7 @@ import (
 type ServiceDialer struct {
 	Services  corelisters.ServiceLister
 	Endpoints discoverylisters.EndpointSliceLister
+	Pods      corelisters.PodLister
 	Nodes     *Connector
 }
 
@@ -49,12 +50,37 @@ func (s *ServiceDialer) DialService(ctx context.Context, namespace, name string,
 	}
 	node := ""
 	// RandomEndpoint returns the first endpoint that the function accepts, so node is its node.
-	address, err := proxy.RandomEndpoint(name, endpoints, service.Spec.Ports[i].Name, family, func(e *discoveryv1.Endpoint) bool {
+	accept := func(e *discoveryv1.Endpoint) bool {
 		node = ptr.Deref(e.NodeName, "")
 		return true
-	})
+	}
+	address, err := proxy.RandomEndpoint(name, endpoints, service.Spec.Ports[i].Name, family, accept)
+	if err != nil {
+		address, err = proxy.RandomEndpoint(name, s.withCurrentReadiness(endpoints), service.Spec.Ports[i].Name, family, accept)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return s.Nodes.dialNetwork(ctx, node, address)
+}
+
+// withCurrentReadiness returns copies of slices in which the endpoints of ready pods are ready. After a reboot, the update of
+// a webhook's own slice may be waiting for that webhook.
+func (s *ServiceDialer) withCurrentReadiness(stale []*discoveryv1.EndpointSlice) (current []*discoveryv1.EndpointSlice) {
+	isReady := func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }
+	for _, slice := range stale {
+		slice = slice.DeepCopy()
+		for i, e := range slice.Endpoints {
+			if e.TargetRef == nil || len(e.Addresses) == 0 {
+				continue
+			}
+			pod, err := s.Pods.Pods(slice.Namespace).Get(e.TargetRef.Name)
+			if err == nil && pod.DeletionTimestamp == nil && slices.ContainsFunc(pod.Status.Conditions, isReady) &&
+				slices.Contains(pod.Status.PodIPs, corev1.PodIP{IP: e.Addresses[0]}) {
+				slice.Endpoints[i].Conditions = discoveryv1.EndpointConditions{Ready: new(true)}
+			}
+		}
+		current = append(current, slice)
+	}
+	return current
 }

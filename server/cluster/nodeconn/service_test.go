@@ -49,7 +49,17 @@ func TestDialService(t *testing.T) {
 		return discoveryv1.Endpoint{NodeName: &node, Addresses: []string{address}, Conditions: discoveryv1.EndpointConditions{Ready: &ready}}
 	}
 	web("policy", endpoint("one", "10.42.0.5", false), endpoint("two", "10.42.1.5", true))
-	web("starting", endpoint("one", "10.42.0.5", false))
+	pods := cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
+	d.Pods = corelisters.NewPodLister(pods)
+	for name, ready := range map[string]corev1.ConditionStatus{"starting": corev1.ConditionFalse, "rebooted": corev1.ConditionTrue} {
+		e := endpoint("one", "10.42.0.5", false)
+		e.TargetRef = &corev1.ObjectReference{Name: name}
+		web(name, e)
+		status := corev1.PodStatus{PodIPs: []corev1.PodIP{{IP: "10.42.0.5"}}, Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: ready}}}
+		if err := pods.Add(&corev1.Pod{ObjectMeta: meta(name), Status: status}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	by := &http.Transport{
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
@@ -64,6 +74,9 @@ func TestDialService(t *testing.T) {
 	defer by.CloseIdleConnections()
 	if got, err := get(t, by, "https://policy/"); err != nil || got != "pod on two at policy" {
 		t.Errorf("%q, %v", got, err)
+	}
+	if got, err := get(t, by, "https://rebooted/"); err != nil || got != "pod on one at rebooted" {
+		t.Errorf("with a slice that is out of date: %q, %v", got, err)
 	}
 	for address, want := range map[string]string{
 		"https://policy:444/": `no service port 444 found for service "policy"`,
