@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/kube/nodeutil"
 	"skiff/internal/kube/seconds"
 	"skiff/server/controllers/reconcile/pods"
 )
@@ -225,21 +226,32 @@ func (p *syncState) pastBackoffLimitOnFailure() bool {
 	if p.job.Spec.Template.Spec.RestartPolicy != corev1.RestartPolicyOnFailure {
 		return false
 	}
-	var n int32
+	n, failed := int32(0), false
 	for _, pod := range p.pods {
 		if pod.Status.Phase != corev1.PodRunning && pod.Status.Phase != corev1.PodPending {
 			continue
 		}
-		for _, list := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
+		for i, list := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
 			for _, s := range list {
 				n += s.RestartCount
+				failed = failed || s.RestartCount > 0 && !restartedForBoot(&s, i == 0)
 			}
 		}
+	}
+	if !failed {
+		return false
 	}
 	if *p.job.Spec.BackoffLimit == 0 {
 		return n > 0
 	}
 	return n >= *p.job.Spec.BackoffLimit
+}
+
+// restartedForBoot reports whether a container's last run has not failed: a shutdown has ended it, or it is
+// an init container that had succeeded, and runs again in a new sandbox.
+func restartedForBoot(s *corev1.ContainerStatus, init bool) bool {
+	last := s.LastTerminationState.Terminated
+	return last != nil && (last.Reason == nodeutil.ReasonNodeShutdown || init && last.ExitCode == 0)
 }
 
 func (p *syncState) complete(active int32) bool {
