@@ -76,7 +76,7 @@ func (m *NodeIdentity) joinOrResume(ctx context.Context) error {
 	if m.joined() && m.refresh(ctx) {
 		return m.rejoin(ctx)
 	}
-	if m.cfg.Token.Secret == "" {
+	if m.cfg.Token.Secret == "" && (m.joined() || !m.hasClientCertificate()) { // the cluster's information can be fetched again
 		return m.needsToken()
 	}
 	return retryUntilRefused(ctx, &outageLog{log: m.log}, m.cfg.Server, m.clock, func() error { return m.join(ctx) })
@@ -124,6 +124,9 @@ func open(cfg Config) (*NodeIdentity, error) {
 		wake: make(chan struct{}, 1),
 	}
 	m.cfg.Dial = m.dial
+	if !m.dir.has(keyFile) && m.dir.has(clientFile) {
+		return nil, m.dir.lost(keyFile)
+	}
 	if m.key, err = m.dir.key(); err != nil {
 		return nil, err
 	}
@@ -175,6 +178,10 @@ func (m *NodeIdentity) needsToken() error {
 	case c != nil && c.ended(m.clock.now()):
 		return fmt.Errorf("token: the node's certificate expired on %s before it could be renewed: join again with a new token (`skiff token create` on a server creates one)",
 			c.tls.Leaf.NotAfter.Format(time.DateOnly))
+	case c == nil && m.dir.has(infoFile):
+		return m.dir.lost(clientFile)
+	case c != nil && m.authorities == nil:
+		return m.dir.lost(authorityFile)
 	}
 	return errors.New("token: a join token is required, create one with `skiff token create` on a server")
 }

@@ -1,6 +1,7 @@
 package join
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/tls"
 	"crypto/x509"
@@ -35,6 +36,16 @@ const (
 type nodeDir struct{ path string }
 
 func (k nodeDir) file(name string) string { return filepath.Join(k.path, name) }
+
+func (k nodeDir) has(name string) bool {
+	_, err := os.Stat(k.file(name))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// lost is the error for a file without which a node that has joined cannot connect.
+func (k nodeDir) lost(name string) error {
+	return fmt.Errorf("%s is missing or damaged: restore it, or run `skiff rejoin agent` with --server and --token", k.file(name))
+}
 
 // key returns the node's key. It creates the key if there is none.
 func (k nodeDir) key() (*ecdsa.PrivateKey, error) {
@@ -119,10 +130,10 @@ func (k nodeDir) saveInfo(i clusterinfo.Info) error {
 // not joined yet. The address may be the only one at which the node reaches its cluster.
 func Server(dir string) string {
 	k := nodeDir{dir}
-	if url, err := os.ReadFile(k.file(serverFile)); err == nil && len(url) > 0 {
+	if url, err := os.ReadFile(k.file(serverFile)); err == nil && bytes.HasSuffix(url, []byte("\n")) {
 		return strings.TrimSpace(string(url))
 	}
-	if i := k.info(); i != nil { // an earlier version has not saved the URL
+	if i := k.info(); i != nil { // the file is damaged, or an earlier version has not saved it
 		return i.Servers[0]
 	}
 	return ""
