@@ -50,12 +50,30 @@ func (k *Kubelet) enforceNodeAllocatable() {
 	if k.cgroups == nil {
 		return
 	}
-	if err := k.cgroups.Setup(k.resources.cgroup()); err != nil {
+	limits := k.resources.cgroup()
+	if used, limit, ok := k.podMemory(); ok && used >= limit {
+		limits.Memory, k.limitPending = 0, true
+	}
+	if err := k.cgroups.Setup(limits); err != nil {
 		k.events.node(corev1.EventTypeWarning, "FailedNodeAllocatableEnforcement", fmt.Sprintf("Failed to update Node Allocatable Limits: %v", err))
 		k.log.Warn("cannot set up all pod cgroups", "err", err)
 		return
 	}
+	if shares, quota := k.cgroups.LimitsCPU(); shares && !quota && !k.cfg.Options.NoCPULimits {
+		k.log.Warn("CPU limits are not enforced, because the kernel lacks CONFIG_CFS_BANDWIDTH")
+	}
 	k.events.node(corev1.EventTypeNormal, "NodeAllocatableEnforced", "Updated Node Allocatable limit across pods")
+}
+
+// lowerMemoryLimit sets a limit that the running pods have exceeded, once evictions have made room. The kernel would
+// have killed some of them, regardless of their priorities.
+func (k *Kubelet) lowerMemoryLimit() {
+	if !k.limitPending {
+		return
+	}
+	if used, limit, ok := k.podMemory(); ok && used < limit {
+		k.limitPending = k.cgroups.LimitPods(limit) != nil
+	}
 }
 
 // enforceReserved limits the cgroups of the system to what is reserved for them.

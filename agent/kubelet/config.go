@@ -49,6 +49,8 @@ type Config struct {
 	Taints []corev1.Taint
 	// Cloud is for nodes that a cloud controller manager initializes.
 	Cloud CloudConfig
+	// ControlPlane is true if this process is a server, for which more memory is reserved.
+	ControlPlane bool
 
 	// ClusterDNS are the addresses of the cluster's DNS servers. ClusterDomain is the cluster's
 	// domain (default "cluster.local").
@@ -103,6 +105,8 @@ type Options struct {
 	MaxPods int
 	// Reserved is subtracted from the node's capacity to get its allocatable resources. It may contain ResourcePIDs.
 	Reserved corev1.ResourceList
+	// SkiffMemoryReserved is true if the user has decided how much of that memory is for Skiff.
+	SkiffMemoryReserved bool
 	// ReservedCgroups are limited to their parts of Reserved.
 	ReservedCgroups []ReservedCgroup
 	// NoAllocatableLimit lets all pods together use what is reserved as well.

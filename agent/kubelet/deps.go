@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
@@ -84,6 +85,8 @@ type Deps struct {
 	// the node starts, OnReady is called when the node can run the pods that it has stored. It may
 	// be nil.
 	OnReady func()
+	// Resumed is pod.Config.Resumed.
+	Resumed func(types.UID, []corev1.PodIP)
 	// Reconnect is called if the API server did not respond to a lease renewal in time, because a
 	// dead connection may not return an error. It may be nil.
 	Reconnect func()

@@ -31,7 +31,11 @@ func (k *Kubelet) makeEviction() {
 		machine.MaxPIDs = stats.MaxThreads
 	}
 	k.eviction = eviction.New(opts.Eviction, eviction.Deps{
-		Pods: k.pods, Volumes: localVolumes{k}, Images: k.imageCollector, Node: machine, Changed: k.nodeStatus.syncSoon, Event: warn, Checked: k.api.recordUsage, Log: k.log,
+		Pods: k.pods, Volumes: localVolumes{k}, Images: k.imageCollector, Node: machine, Changed: k.nodeStatus.syncSoon, Event: warn, Log: k.log,
+		Checked: func() {
+			k.api.recordUsage()
+			k.lowerMemoryLimit()
+		},
 	})
 	k.nodeStatus.pressure = k.eviction.Conditions
 }
@@ -76,11 +80,15 @@ func (k *Kubelet) imageSpace(ctx context.Context) (free, capacity int64, err err
 }
 
 // podMemory returns the memory that all pods together use, and the limit of their cgroup. There is none if all memory is
-// reserved, or if that is not enforced.
+// reserved, or if that is not enforced. Caches do not count: they grow up to the limit, and yield to anything else.
 func (k *Kubelet) podMemory() (used, limit int64, ok bool) {
 	limit = k.resources.cgroup().Memory
 	if k.cgroups == nil || limit <= 0 || k.resources.unenforced {
 		return 0, 0, false
+	}
+	if !k.cgroups.LimitsMemory() { // then they may have what the box has left, except for some cache
+		m, err := stats.ReadMemory()
+		return limit - int64(m.Obtainable) + min(int64(m.Total)/8, codeMemory), limit, err == nil
 	}
 	read := k.cgroups.Reader()
 	defer read.Close()
@@ -88,5 +96,5 @@ func (k *Kubelet) podMemory() (used, limit int64, ok bool) {
 	if err != nil {
 		return 0, 0, false
 	}
-	return int64(usage.Memory.WorkingSet()), limit, true
+	return int64(usage.Memory.Unreclaimable()), limit, true
 }

@@ -52,6 +52,8 @@ type Kubelet struct {
 	events         *events
 	// newBox is true if the data directory is new.
 	newBox bool
+	// limitPending is true until the memory of all pods together is limited.
+	limitPending bool
 
 	// State of the node.
 	node       *nodeObject
@@ -122,7 +124,9 @@ func New(cfg Config, deps Deps) (*Kubelet, error) {
 	if err != nil {
 		return nil, fmt.Errorf("kubelet: inspect the machine: %w", err)
 	}
-	k.resources = &nodeResources{machine: machine, maxPods: cfg.Options.MaxPods, reserved: cfg.Options.Reserved, unenforced: cfg.Options.NoAllocatableLimit, eviction: cfg.Options.Eviction, dir: cfg.DataDir}
+	k.resources = &nodeResources{machine: machine, maxPods: cfg.Options.MaxPods, unenforced: cfg.Options.NoAllocatableLimit, eviction: cfg.Options.Eviction, dir: cfg.DataDir}
+	unreserved := k.resources.allocatable() // without huge pages and the eviction threshold
+	k.resources.reserved = cfg.reservation(unreserved.Memory().Value())
 	if k.users, err = userns.New(k.podsDir()); err != nil {
 		return nil, fmt.Errorf("kubelet: %w", err)
 	}
@@ -155,6 +159,7 @@ func (k *Kubelet) makeNode() {
 		podCIDRs: podCIDRs{apply: k.deps.OnPodCIDRs},
 		// Pod statuses include the node's addresses.
 		ipsChanged:   func() { k.pods.Resync() },
+		recovered:    func() { k.pods.ServerRecovered() },
 		volumesInUse: k.volumesInUse,
 		addDevices:   k.addDevices,
 		newBox:       k.newBox,
@@ -199,7 +204,7 @@ func (k *Kubelet) Run(ctx context.Context) error {
 	defer k.cfg.Options.Shutdown.Attach(k)()
 	for _, run := range []func(context.Context) error{
 		k.pods.Run, k.nodeStatus.run, k.nodeLease.run, k.watchPods, k.resyncOnRecovery, k.rotator.Run, k.runPlugins, k.runDevices, k.eviction.Run, k.imageCollector.Run,
-		k.localVolumes.Run,
+		k.localVolumes.Run, k.guardMemory,
 	} {
 		g.Go(func() error { return ignoreCanceled(ctx, run(ctx)) })
 	}
@@ -272,7 +277,7 @@ func (k *Kubelet) makeManagers() {
 		RuntimeClasses: classes, Objects: k.objects, Cgroups: k.cgroups, Devices: k.devices, Events: recorder, GetNode: k.node.get,
 		AllowedUnsafeSysctls: k.cfg.Options.AllowedUnsafeSysctls, ReservedPorts: k.cfg.ReservedPorts,
 		Features: k.runtime.features, NetworkReady: k.runtime.networkReady, Started: k.rotator.Started, SandboxDir: k.deps.SandboxDir, Log: k.log,
-		Claims:   k.claims,
+		Claims: k.claims, CanStart: canStart, Resumed: k.deps.Resumed,
 		Pressure: func(p *corev1.Pod) string { return k.eviction.Admit(p) },
 	}))
 }

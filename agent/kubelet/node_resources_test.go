@@ -42,3 +42,26 @@ func TestReservedTooMuch(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultReservation(t *testing.T) {
+	reserved := func(q string) corev1.ResourceList {
+		return corev1.ResourceList{corev1.ResourceMemory: resource.MustParse(q)}
+	}
+	for _, tt := range []struct {
+		cfg  Config
+		mib  int64
+		want string
+	}{
+		{Config{ControlPlane: true}, 98, "73Mi"},
+		{Config{ControlPlane: true}, 1024, "172Mi"},
+		{Config{}, 1024, "128Mi"},
+		{Config{}, 1 << 20, "512Mi"},
+		{Config{Options: Options{Reserved: reserved("10Mi")}}, 1024, "128Mi"},
+		{Config{Options: Options{Reserved: reserved("300Mi")}}, 1024, "300Mi"},
+		{Config{Options: Options{Reserved: reserved("0"), SkiffMemoryReserved: true}}, 1024, "0"},
+	} {
+		if got := tt.cfg.reservation(tt.mib << 20); got.Memory().String() != tt.want {
+			t.Errorf("%d MiB: got %s, want %s", tt.mib, got.Memory(), tt.want)
+		}
+	}
+}

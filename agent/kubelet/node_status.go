@@ -38,6 +38,8 @@ type nodeStatusManager struct {
 
 	// ipsChanged is called after the node's addresses have changed.
 	ipsChanged func()
+	// recovered, if not nil, is called when the status is written after failures.
+	recovered func()
 	// volumesInUse returns the volumes that must not be detached from the node. It may be nil.
 	volumesInUse func() []corev1.UniqueVolumeName
 	// addDevices adds the devices of device plugins to the node's resources, whose capacity in the API is

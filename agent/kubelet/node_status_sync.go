@@ -132,6 +132,9 @@ func (s *nodeStatusSync) sync(ctx context.Context) time.Duration {
 	wait := checkPeriod
 	if s.changed || due {
 		written, err := m.writeStatus(ctx, due)
+		if err == nil && s.failures > 0 && m.recovered != nil {
+			m.recovered()
+		}
 		switch {
 		case err != nil:
 			wait = s.failed(ctx, err)

@@ -2,6 +2,7 @@ package kubelet
 
 import (
 	"fmt"
+	"maps"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -53,4 +54,21 @@ func (n *nodeResources) checkReserved(pids int64) error {
 		}
 	}
 	return nil
+}
+
+// reservation returns what pods cannot have of a box with that much memory in bytes. Unless the user has decided, it
+// is at least what Skiff, its code and the kernel need, which grows with the number of pods that fit.
+func (c *Config) reservation(total int64) corev1.ResourceList {
+	reserved := corev1.ResourceList{}
+	maps.Copy(reserved, c.Options.Reserved)
+	if c.Options.SkiffMemoryReserved || len(c.Options.Policies.Memory.Reserved) > 0 {
+		return reserved
+	}
+	base := int64(96 << 20)
+	if c.ControlPlane {
+		base = 140 << 20
+	}
+	least := min(base+total/32, total/4*3, 512<<20) &^ (1<<20 - 1)
+	reserved[corev1.ResourceMemory] = *resource.NewQuantity(max(least, reserved.Memory().Value()), resource.BinarySI)
+	return reserved
 }

@@ -42,7 +42,7 @@ func (k *Kubelet) makeResourceManager() error {
 	if !opts.Any() {
 		return nil
 	}
-	reserved := k.cfg.Options.Reserved
+	reserved := k.resources.reserved
 	memory := reserved.Memory().Value() + k.resources.eviction.Reserved(eviction.MemoryAvailable, k.resources.machine.memory)
 	k.resourceManager, err = resourcemanager.New(resourcemanager.Config{
 		Options: opts, Machine: machine, RecordFile: file, Runtime: k.deps.Runtime, Log: k.log,

@@ -145,7 +145,9 @@ type Node struct {
 
 // New creates the node and its overlay and proxy; Run creates the kubelet. New sets the fields of
 // deps that come from the runtime and the informers. The factory must not have started.
-func New(cfg Config, deps kubelet.Deps, factory informers.Factory) (*Node, error) {
+func New(cfg Config, deps kubelet.Deps, shared informers.Factory) (*Node, error) {
+	factory := withLocalEndpoints(shared)
+	deps.Resumed = factory.local.resumed
 	deps.Pods, deps.Nodes, deps.Services = factory.Pods().Informer(), factory.Nodes().Informer(), factory.Services().Informer()
 	deps.DefaultPod = func(p *corev1.Pod) { defaults.PodSpec(&p.Spec) }
 	cfg.Kubelet.ReservedPorts, cfg.Proxy.ReservedPorts = cfg.ReservedPorts, cfg.ReservedPorts
@@ -176,7 +178,7 @@ func (n *Node) Collectors() []prometheus.Collector {
 func (n *Node) newKubelet(rt *Runtime, imagesChanged <-chan struct{}, onReady func()) (*kubelet.Kubelet, error) {
 	cfg, deps, in := n.cfg.Kubelet, n.deps, instance.Of(n.cfg.DataDir)
 	deps.OnReady = onReady
-	cfg.Cgroup = cgroup.Config{Name: filepath.Base(in.CgroupParent())}
+	cfg.Cgroup = cgroup.Config{Name: filepath.Base(in.CgroupParent()), Own: in.OwnCgroup()}
 	deps.Runtime, deps.Images, deps.Logger = policyRuntime{rt.Runtime, n.policies}, rt.Images, n.cfg.Logger
 	deps.Collectors = n.Collectors()
 	if cfg.Options.SeccompDefault && !containerd.Seccomp() {
@@ -329,3 +331,6 @@ func (n *Node) runDaemon(ctx context.Context, d importer, imagesChanged chan<- s
 	})
 	return group.Wait()
 }
+
+// RemoveCgroup removes the cgroup that a node may have made for its process. The node and its containers must have ended.
+func RemoveCgroup(in instance.Instance) error { return cgroup.Helper{Name: in.OwnCgroup()}.Remove() }

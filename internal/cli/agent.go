@@ -136,7 +136,7 @@ func (p *parser) needServer(cfg agent.Config) {
 	if cfg.Server == "" && agent.Server(cfg.DataDir) == "" {
 		p.badf("server", "is missing; use --server https://HOST:6443")
 	}
-	if p.String("token") == "" && p.String("token-file") == "" && (marker == nil || marker.ServedBy() != datadir.Agent) {
+	if p.String("token") == "" && p.String("token-file") == "" && (marker == nil || marker.ServedBy() != datadir.Agent) && agent.Server(cfg.DataDir) == "" {
 		p.badf("token", "is missing; `skiff token create` on a server prints one")
 	}
 }

@@ -72,6 +72,11 @@ func (n *notifier) stopping() {
 	n.send(daemon.SdNotifyStopping + "\nSTATUS=stopping; containers keep running")
 }
 
+// extend asks for more time than the unit's TimeoutStopSec.
+func (n *notifier) extend(timeout time.Duration) {
+	n.send(fmt.Sprint("EXTEND_TIMEOUT_USEC=", timeout.Microseconds()))
+}
+
 // stoppingPods is like stopping, and asks for more time than the unit's TimeoutStopSec.
 func (n *notifier) stoppingPods(timeout time.Duration) {
 	n.once.Do(func() { close(n.stop) })

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"runtime"
 	"slices"
 
 	"github.com/urfave/cli/v2"
@@ -35,6 +36,10 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, pods *nodeshutd
 	}
 	setUmask()
 	memory.StartGCPacer()
+	memory.LimitReadahead()
+	if !c.Bool("profiling") {
+		runtime.MemProfileRate = 0 // the samples add up to several MiB, and are never freed
+	}
 	ctx, stop := context.WithCancel(context.WithoutCancel(c.Context))
 	defer stop()
 	executable, _ := os.Executable() // without it, the member says that it cannot be upgraded
@@ -59,7 +64,8 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, pods *nodeshutd
 	show.offers = offerKept(ctx, dataDir)
 	warnOfReadableSecrets(c)
 	followMove(dataDir)
-	err = show.finish(locate(c, stopInTime(ctx, stopPatience, dataDir, func(ctx context.Context) error { return run(ctx, show, member) })))
+	err = stopInTime(ctx, stopPatience, dataDir, func(ctx context.Context) error { return run(ctx, show, member) })
+	err = show.finish(locate(c, datadir.ExplainUnwritable(err)))
 	if err == nil {
 		rememberDisks(dataDir) // those that were mounted in the meantime
 	}

@@ -90,7 +90,7 @@ func (r *remover) run(ctx context.Context) error {
 	purged := containerd.Purge(ctx, c)
 	errs := []error{stopped, purged, wellknown.Unmount(r.dir), r.removeRules()}
 	if purged == nil {
-		errs = append(errs, r.removeDataDir(ctx))
+		errs = append(errs, node.RemoveCgroup(instance.Of(r.dir)), r.removeDataDir(ctx))
 	}
 	if errors.Join(errs...) == nil {
 		errs = append(errs, r.removeOutside())

@@ -35,7 +35,7 @@ var enforceable = []string{"pods", flagKubeReserved, flagKubeReserved + suffixCo
 // reservedFlags returns the flags for what pods cannot have.
 func reservedFlags() []cli.Flag {
 	return []cli.Flag{
-		listFlag(flagKubeReserved, "resource to keep free for Skiff, RESOURCE=QUANTITY: "+strings.Join(reservable, ", ")),
+		listFlag(flagKubeReserved, "resource to keep free for Skiff, RESOURCE=QUANTITY: "+strings.Join(reservable, ", ")+"; default: up to 512Mi of memory, by the size of the box"),
 		listFlag(flagSystemReserved, "resource to keep free for other programs on this box, like "+flagKubeReserved),
 		listFlag(flagReservedCPUs, "CPUs to keep free, such as 0-1,8; replaces cpu in "+flagKubeReserved+" and "+flagSystemReserved),
 		listFlag(flagReservedMemory, "on which NUMA node to keep memory and huge pages free, NODE:RESOURCE=QUANTITY; default: all on the first one"),
@@ -60,6 +60,9 @@ func (p *parser) reserved(k *kubelet.Options) {
 		list := p.reservation(flag)
 		for name, q := range list {
 			reserve(k.Reserved, name, q)
+		}
+		if flag == flagKubeReserved {
+			_, k.SkiffMemoryReserved = list[corev1.ResourceMemory]
 		}
 		if c, ok := p.reservedCgroup(flag, list, enforce); ok {
 			k.ReservedCgroups = append(k.ReservedCgroups, c)

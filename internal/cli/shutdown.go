@@ -69,7 +69,11 @@ func stopAllFile(dataDir string, pid int) string {
 
 // stopPodsAtShutdown is called after SIGTERM. It stops the pods, unless only this process is to stop.
 func stopPodsAtShutdown(ctx context.Context, pods *nodeshutdown.Manager, show *reporter) {
-	if pods == nil || os.Remove(stopAllFile(show.dataDir, os.Getpid())) != nil && !initsystem.ShuttingDown(ctx) {
+	if pods == nil {
+		return
+	}
+	show.notify.extend(initsystem.AnswerTimeout + 2*stopPatience)
+	if os.Remove(stopAllFile(show.dataDir, os.Getpid())) != nil && !initsystem.ShuttingDown(ctx) {
 		return
 	}
 	began := time.Now()

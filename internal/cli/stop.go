@@ -17,7 +17,7 @@ import (
 func stopCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "stop",
-		Usage:     "stop skiff, or also its pods, and delete nothing",
+		Usage:     "stop skiff, or also its pods as at a shutdown",
 		UsageText: "skiff stop [--all]",
 		Description: `Containers and the ingress proxy keep running when only the server or agent stops. --all stops them as
 at a shutdown of the box, and unmounts their volumes, so that the data directory can be copied or its

@@ -116,6 +116,9 @@ func (c Config) Write(confDir string) (changed bool, err error) {
 	data = append(data, '\n')
 	path := filepath.Join(confDir, configFile)
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data) {
+		if info, err := os.Stat(path); err != nil || info.Mode() == configMode {
+			return false, err
+		}
 		return false, os.Chmod(path, configMode) // an earlier version made it world-readable
 	}
 	if err := os.MkdirAll(confDir, 0o755); err != nil {

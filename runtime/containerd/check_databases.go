@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime/debug"
 	"syscall"
 	"time"
@@ -19,6 +20,10 @@ import (
 func (l Layout) findDamage(snapshotter string) error {
 	_, err := os.Stat(l.imageList())
 	used := err == nil
+	layers := filepath.Join(filepath.Dir(l.snapshotsDB(snapshotter)), "snapshots")
+	if some, err := readDir(layers, 1); used && len(some) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist)) {
+		return fmt.Errorf("%s is missing or empty", layers)
+	}
 	for path, freelist := range map[string]bool{l.metadataDB(): false, l.snapshotsDB(snapshotter): true} {
 		info, err := os.Stat(path)
 		if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {

@@ -41,8 +41,6 @@ type Daemon struct {
 	closeOnce   sync.Once
 	// saving is held while the list of images is written.
 	saving sync.Mutex
-	// The limits are separate, because sandboxes mostly wait for the kernel.
-	sandboxStarts, containerStarts startLimit
 	// background tracks the goroutines that continue after the start; cancel stops them.
 	background sync.WaitGroup
 	cancel     context.CancelFunc
@@ -58,7 +56,6 @@ func New(cfg Config) (*Daemon, error) {
 		return nil, ErrStarted
 	}
 	d := &Daemon{id: rand.Text(), cfg: cfg, log: cfg.Logger, failed: make(chan error, 1)}
-	d.sandboxStarts, d.containerStarts = newStartLimit(), newStartLimit()
 	routeLogs(cfg.Logger, d.fail)
 	if err := d.start(context.Background()); err != nil {
 		return nil, fmt.Errorf("start containerd: %w", err)
@@ -83,6 +80,12 @@ func (d *Daemon) start(ctx context.Context) error {
 		return err
 	}
 	if d.snapshotter, err = chooseSnapshotter(d.cfg.Root, d.log); err != nil {
+		return err
+	}
+	// containerd opens this one only when it needs it, and would start without any images.
+	if f, err := os.OpenFile(d.cfg.snapshotsDB(d.snapshotter), os.O_RDWR, 0); err == nil {
+		f.Close()
+	} else if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	if err := d.discardIfDamaged(ctx); err != nil {
@@ -140,6 +143,9 @@ func (d *Daemon) start(ctx context.Context) error {
 	ctx, d.cancel = context.WithCancel(ctx)
 	if err := d.restoreImages(ctx); err != nil {
 		d.log.Error("cannot restore the images", "err", err)
+	}
+	if err := d.dropDamagedImages(ctx); err != nil {
+		d.log.Error("cannot check the images", "err", err)
 	}
 	d.saveImageList(ctx)
 	if err := d.ensurePauseImage(ctx); err != nil {

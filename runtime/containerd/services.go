@@ -55,11 +55,6 @@ func (r *runtimeService) RunPodSandbox(ctx context.Context, req *runtimeapi.RunP
 	if err := r.d.pause.wait(ctx); err != nil {
 		return nil, errgrpc.ToGRPC(err)
 	}
-	done, err := r.d.sandboxStarts.wait(ctx)
-	if err != nil {
-		return nil, errgrpc.ToGRPC(err)
-	}
-	defer done()
 	resp, err := call(ctx, &runtimeapi.RunPodSandboxRequest{Config: sanitizeSandbox(req.Config), RuntimeHandler: req.RuntimeHandler}, r.d.services.cri.RunPodSandbox)
 	if err != nil {
 		r.d.detachOrphans(context.WithoutCancel(ctx))
@@ -99,11 +94,6 @@ func (r *runtimeService) CreateContainer(ctx context.Context, req *runtimeapi.Cr
 }
 
 func (r *runtimeService) StartContainer(ctx context.Context, req *runtimeapi.StartContainerRequest) (*runtimeapi.StartContainerResponse, error) {
-	done, err := r.d.containerStarts.wait(ctx)
-	if err != nil {
-		return nil, errgrpc.ToGRPC(err)
-	}
-	defer done()
 	return call(ctx, req, r.d.services.cri.StartContainer)
 }
 

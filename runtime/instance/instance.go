@@ -98,5 +98,8 @@ func (i Instance) CgroupParent() string {
 	return "/kubepods-" + i.id
 }
 
+// OwnCgroup returns the cgroup of the server or agent if the init system gives it none.
+func (i Instance) OwnCgroup() string { return "/" + i.Table("node") }
+
 // IngressCgroup returns the cgroup of the ingress proxy.
 func (i Instance) IngressCgroup() string { return "/" + i.Table("ingress") }

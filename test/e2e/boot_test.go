@@ -1,11 +1,13 @@
 package e2e
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"skiff/test/e2e/host"
 )
@@ -64,6 +66,49 @@ func TestBootWithoutQuorum(t *testing.T) {
 	c.servers[1].AwaitReady()
 }
 
+// TestServiceAfterShutdown boots a node whose endpoints were withdrawn, while nothing can write to the API.
+func TestServiceAfterShutdown(t *testing.T) {
+	t.Parallel()
+	check := func(t *testing.T, server, node *host.Host, others []*host.Host, launch func(...string)) {
+		node.ImportBox()
+		server.Kubectl("run", "web", "--image="+host.BoxImage, "--overrides", `{"spec":{"nodeName":"`+node.NodeName+`"}}`,
+			"--", "sh", "-c", "trap 'sleep 3; exit' TERM; httpd -f & wait")
+		server.Kubectl("expose", "pod", "web", "--port=80")
+		address := server.Kubectl("get", "service", "web", "-o", "jsonpath={.spec.clusterIP}:80")
+		answers := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			conn, err := node.Dial(ctx, "tcp", address)
+			if err != nil {
+				return err
+			}
+			return conn.Close()
+		}
+		eventually(t, "the Service answers", answers)
+		node.Skiff("stop", "--all")
+		if err := node.Wait(); err != nil {
+			t.Fatal(err)
+		}
+		for _, h := range append(others, node) {
+			h.PowerCut()
+		}
+		launch()
+		eventually(t, "the Service answers again", answers)
+		node.PowerCut()
+	}
+	t.Run("server", func(t *testing.T) {
+		s := newTrio(t).servers
+		check(t, s[0], s[0], s[1:], s[0].Launch)
+	})
+	t.Run("agent", func(t *testing.T) {
+		lan := host.NewNetwork(t)
+		server, agent := host.New(t, host.Config{Network: lan}), host.New(t, host.Config{Network: lan, NodeName: "agent"})
+		server.Start()
+		agent.StartAgent(server)
+		check(t, server, agent, []*host.Host{server}, agent.RelaunchAgent)
+	})
+}
+
 func TestBootOnFullDisk(t *testing.T) {
 	t.Parallel()
 	h := host.New(t, host.Config{DiskSize: 400 << 20})
@@ -95,6 +140,7 @@ func TestBootWithDamagedRuntime(t *testing.T) {
 		damage func(path string) error
 	}{
 		{h.PowerCut, "meta.db", zero}, {h.PowerCut, "metadata.db", zero}, {h.Stop, "meta.db", truncate}, {h.Stop, "metadata.db", os.Remove},
+		{h.PowerCut, "../*.overlayfs/snapshots", os.RemoveAll},
 	} {
 		c.stop()
 		paths, _ := filepath.Glob(filepath.Join(h.DataDir, "containerd/*", c.file))
@@ -202,7 +248,7 @@ func TestBootWithoutMemoryCgroup(t *testing.T) {
 	h.Start()
 	h.ImportBox()
 	h.Kubectl("run", "web", "--image="+host.BoxImage, "--override-type=strategic",
-		`--overrides={"spec":{"containers":[{"name":"web","resources":{"limits":{"memory":"64Mi"}}}]}}`, "--", "probe", "serve")
+		`--overrides={"spec":{"containers":[{"name":"web","resources":{"limits":{"memory":"64Mi","cpu":"1"}}}]}}`, "--", "probe", "serve")
 	h.Kubectl("wait", "--for=condition=Ready", "pod/web", "--timeout=60s")
 	if r := h.Run("skiff", "status"); !strings.Contains(r.Stdout, "cgroup_enable=memory") {
 		t.Errorf("status says:\n%s%s", r.Stdout, r.Stderr)

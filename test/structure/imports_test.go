@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path"
 	"regexp"
@@ -17,6 +18,7 @@ import (
 
 // listed is a package in the output of `go list -json`.
 type listed struct {
+	Dir          string
 	ImportPath   string
 	Doc          string
 	GoFiles      []string
@@ -49,7 +51,7 @@ func packages(t *testing.T) []listed {
 
 // list runs go list once for all tests.
 var list = sync.OnceValues(func() ([]listed, error) {
-	cmd := exec.Command("go", "list", "-json=ImportPath,Doc,GoFiles,Imports,TestImports,XTestImports", "./...")
+	cmd := exec.Command("go", "list", "-json=Dir,ImportPath,Doc,GoFiles,Imports,TestImports,XTestImports", "./...")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -65,6 +67,10 @@ var list = sync.OnceValues(func() ([]listed, error) {
 			return nil, fmt.Errorf("go list: %w", err)
 		}
 		all = append(all, p)
+		// The test cache sees neither what go list reads, nor to which directory other paths are relative.
+		if _, err := os.ReadDir(p.Dir); err != nil {
+			return nil, err
+		}
 	}
 })
 

@@ -17,7 +17,7 @@ var nodeCode = []string{"agent/kubelet", "runtime/containerd", "internal/files/d
 // All others use package podfile, or flags with which only a directory or a new file is opened, or none at all (O_PATH).
 var openers = map[string]string{
 	"the kernel makes the file": `
-		cgroup.New cgroup.inheritCpuset cgroup.enableControllers cgroup.killAll cgroup.leaveRoot cgroup.Cpuset cgroup.write cgroup.read cgroup.ReadFile cgroup.OOMKills
+		cgroup.New cgroup.inheritCpuset cgroup.enableControllers cgroup.killAll cgroup.leaveRoot cgroup.Cpuset cgroup.write cgroup.read cgroup.ReadFile cgroup.OOMKills cgroup.WatchStalls
 		containerd.processesIn containerd.findProcesses containerd.hasVariable containerd.statFields
 		initiator.openKernel initiator.attribute initiator.addDisk initiator.removeDisk kubelet.readMeminfo
 		pod.checkAppArmor pod.addProcess pod.mountsOf stats.diskCounters stats.processorTime topology.read volume.MountsID
@@ -28,7 +28,7 @@ var openers = map[string]string{
 	"it is the device of a persistent volume": `initiator.canOpen volume.fileSystem volume.deviceUsage`,
 	"Skiff or containerd makes the file, in a directory that pods do not get": `
 		containerd.reserveDiskSpace containerd.isFullForRoot containerd.startedFrom containerd.taskState containerd.readCheckpoint containerd.lockDir containerd.DataDirOf
-		containerd.fillSalvage containerd.restoreBlob containerd.removeDamagedID containerd.discard
+		containerd.fillSalvage containerd.restoreBlob containerd.removeDamagedID containerd.discard containerd.findDamagedBlob containerd.start
 		containerd.removeCNICache containerd.chooseSnapshotter csi.eachStaged image.openPullRecords images.loadRecord iscsi.others
 		localvolume.readDisks localvolume.remember logs.compress pod.restoreResize userns.New userns.write volume.keep
 		tasks.writeJSON tasks.readJSON tasks.enterNew tasks.newInput tasks.hasWriters tasks.start tasks.reopen tasks.open tasks.newTerminal`,

@@ -32,6 +32,7 @@ var removers = map[string]string{
 	"runtime/containerd.removeDir":            "the runtime's directories, at an uninstall",
 	"runtime/containerd/tasks.Delete":         "the state of a process that was executed in a container",
 	"runtime/containerd/tasks.loadContainer":  "the same, after a restart",
+	"runtime/containerd/tasks.destroy":        "runc's state of a container that has no processes, in /run",
 	"runtime/containerd/tasks.remove":         "the bundle of a container",
 	"internal/programs.Prune":                 "the embedded executables of earlier versions",
 	"store/cluster.bootstrap":                 "the state of a store that has never had a cluster",

@@ -32,6 +32,8 @@ type Config struct {
 	// Name is the cgroup of all pods, as a path from the root of the hierarchy, "" for kubepods.
 	// Several nodes on one machine need different names.
 	Name string
+	// Own is the cgroup to which this process moves if it is in the root, whose memory cannot be protected. "" means none.
+	Own string
 	// NoCPULimits disables CFS quotas.
 	NoCPULimits bool
 	// HasExclusiveCPUs, if not nil, reports whether a pod has CPUs of its own. It has no CFS quota then.

@@ -38,6 +38,9 @@ func (m *Manager) ResizePod(pod *corev1.Pod, qos corev1.PodQOSClass) error {
 	return errors.Join(m.apply(cg, Resources{CPUShares: want.CPUShares}), m.setQuota(cg, want.CPUQuota), m.setMemory(cg, want.Memory))
 }
 
+// LimitPods sets the limit for the memory of all pods together, in bytes.
+func (m *Manager) LimitPods(memory int64) error { return m.setMemory(m.kubePods, memory) }
+
 // setQuota sets the CPU time for each DefaultPeriod, 0 for no limit.
 func (m *Manager) setQuota(cg string, quota int64) error {
 	switch dir := m.Dir("cpu", cg); {

@@ -247,6 +247,14 @@ func (m *Manager) LimitsHugepages() bool {
 // LimitsMemory reports whether the kernel has the memory controller. Raspberry Pi OS boots without it.
 func (m *Manager) LimitsMemory() bool { return !slices.Contains(m.missing, "memory") }
 
+// LimitsCPU reports whether the kernel has the cpu controller, and its quotas. The kernels of many boards lack
+// CONFIG_CFS_BANDWIDTH.
+func (m *Manager) LimitsCPU() (shares, quota bool) {
+	has := func(file string) bool { return exists(filepath.Join(m.Dir("cpu", m.kubePods), file)) }
+	shares = !slices.Contains(m.missing, "cpu")
+	return shares, shares && (has("cpu.max") || has("cpu.cfs_quota_us") || !has("cgroup.procs"))
+}
+
 // LimitsSwap reports whether the kernel can limit the swap space of a cgroup.
 func (m *Manager) LimitsSwap() bool {
 	file := filepath.Join(m.dirs["memory"], "memory.memsw.limit_in_bytes")

@@ -3,6 +3,7 @@ package cgroup
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -43,6 +44,8 @@ type CPUUsage struct {
 type MemoryUsage struct {
 	Usage, Peak, Anon, Cache, Mapped, Kernel, Swap uint64
 	ActiveFile, InactiveFile, Dirty, Writeback     uint64
+	// ReclaimableSlab is the part of Kernel that caches the names and inodes of files. Only cgroup v2 reports it.
+	ReclaimableSlab uint64
 	// Failures counts how often the limit was reached.
 	Failures, PageFaults, MajorPageFaults                 uint64
 	High, Max, OOMKills                                   uint64
@@ -52,6 +55,12 @@ type MemoryUsage struct {
 // WorkingSet is the memory that the kernel cannot reclaim easily. Evictions and autoscalers depend on
 // it.
 func (m *MemoryUsage) WorkingSet() uint64 { return m.Usage - min(m.Usage, m.InactiveFile) }
+
+// Unreclaimable is the memory without all caches, which outlive their processes. It is for the result of Basic, which
+// has no kernel memory on cgroup v1.
+func (m *MemoryUsage) Unreclaimable() uint64 {
+	return m.Anon + m.Cache - min(m.Cache, m.ActiveFile+m.InactiveFile) + m.Kernel - min(m.Kernel, m.ReclaimableSlab)
+}
 
 // DeviceIO counts the accesses to a block device.
 type DeviceIO struct {
@@ -133,6 +142,9 @@ func (r *Reader) Usage(cg string, last *Usage) (*Usage, error) {
 	return r.usage(cg, u, last, true)
 }
 
+// Threads returns the number of processes and threads in a cgroup.
+func (r *Reader) Threads(cg string) uint64 { return r.number(r.m.Dir("pids", cg), "pids.current") }
+
 // Basic only reads the CPU time and the current memory. This takes a fifth of the time.
 func (r *Reader) Basic(cg string) (*Usage, error) { return r.usage(cg, &Usage{}, nil, false) }
 
@@ -145,7 +157,34 @@ func (r *Reader) usage(cg string, u, last *Usage, all bool) (*Usage, error) {
 	if err := read(cg, u, last, all); err != nil {
 		return nil, fmt.Errorf("read the usage of cgroup %s: %w", cg, err)
 	}
+	if !r.m.LimitsMemory() {
+		u.Memory.Anon = anonymousMemory(r.m.anyDir(cg))
+		u.Memory.Usage = u.Memory.Anon
+	}
 	return u, nil
+}
+
+// anonymousMemory estimates the memory of the processes in and below a cgroup, without files, in bytes. Without the memory
+// controller, the kernel does not count it.
+func anonymousMemory(dir string) (sum uint64) {
+	var shared uint64
+	for pid := range bytes.FieldsSeq(ReadFile(dir + "/cgroup.procs")) {
+		status := ReadFile("/proc/" + string(pid) + "/status")
+		field := func(name string) uint64 {
+			_, rest, _ := bytes.Cut(status, []byte("\n"+name+":"))
+			size, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte{' '})
+			return number(size) << 10
+		}
+		sum, shared = sum+field("RssAnon"), max(shared, field("RssShmem"))
+	}
+	sum += shared
+	entries, _ := os.ReadDir(dir) // it can disappear at any time
+	for _, e := range entries {
+		if e.IsDir() {
+			sum += anonymousMemory(filepath.Join(dir, e.Name()))
+		}
+	}
+	return sum
 }
 
 // IsIdle reports whether no process of the cgroup has run since last, which may be nil. Without the cpuacct controller, this is

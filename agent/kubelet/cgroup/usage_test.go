@@ -207,3 +207,16 @@ func TestWeights(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreclaimable(t *testing.T) {
+	for name, m := range map[string]MemoryUsage{
+		"anonymous":         {Usage: 10, Anon: 10},
+		"tmpfs and files":   {Usage: 90, Cache: 90, ActiveFile: 50, InactiveFile: 30},
+		"file names, in v2": {Usage: 90, Kernel: 90, ReclaimableSlab: 80},
+		"file names, in v1": {Usage: 90, Anon: 10},
+	} {
+		if got := m.Unreclaimable(); got != 10 {
+			t.Errorf("%s: got %d, want 10", name, got)
+		}
+	}
+}

@@ -82,6 +82,8 @@ func (f *files) memoryV2(dir string, m *MemoryUsage) {
 			m.Cache = v
 		case "kernel":
 			m.Kernel = v
+		case "slab_reclaimable":
+			m.ReclaimableSlab = v
 		case "file_mapped":
 			m.Mapped = v
 		case "file_dirty":

@@ -34,7 +34,14 @@ func (n *Node) resources(pod *corev1.Pod, c *corev1.Container) *runtimeapi.Linux
 	if n.Cgroups == nil || n.Cgroups.LimitsHugepages() {
 		out.HugepageLimits = hugepageLimits(pod, c, cgroup.HugepageSizes())
 	}
-	if n.EnforceCPULimits {
+	shares, quota := true, true
+	if n.Cgroups != nil {
+		shares, quota = n.Cgroups.LimitsCPU()
+	}
+	if !shares {
+		out.CpuShares = 0 // runc would fail
+	}
+	if n.EnforceCPULimits && quota {
 		out.CpuPeriod = cgroup.DefaultPeriod
 		out.CpuQuota = cgroup.MilliCPUToQuota(cpuLimit, cgroup.DefaultPeriod)
 		if n.cpuset(pod, c).Exclusive {

@@ -37,13 +37,16 @@ type world struct {
 	deadContainers, unusedImages int64
 	volumes                      []localvolume.Usage
 	log                          []string
+	// stalls is true while processes wait for memory. measured is called when a pod is measured.
+	stalls   bool
+	measured func()
 }
 
 type fakePod struct {
 	*corev1.Pod
-	memory, threads int64
-	layer, volume   diskusage.Usage
-	unknown         bool
+	memory, cache, threads int64
+	layer, volume          diskusage.Usage
+	unknown                bool
 	// slow pods have more files than can be counted in time.
 	slow bool
 	// lingers is how long its layer stays after its end.
@@ -65,6 +68,9 @@ func (w *world) observe(context.Context) observations {
 	for _, v := range w.volumes {
 		o.use(NodeFsAvailable, v.Used.Bytes)
 		o.use(NodeFsInodesFree, v.Used.Inodes)
+	}
+	if w.stalls {
+		o[stalledMemory] = o[MemoryAvailable]
 	}
 	o[ImageFsAvailable], o[ImageFsInodesFree] = o[NodeFsAvailable], o[NodeFsInodesFree]
 	return o
@@ -95,7 +101,10 @@ func (w *world) find(p *corev1.Pod) *fakePod {
 
 func (w *world) MemoryUsage(p *corev1.Pod) (pod.MemoryUsage, bool) {
 	f := w.find(p)
-	return pod.MemoryUsage{WorkingSet: f.memory, Threads: f.threads, Containers: map[string]int64{"main": f.memory}}, !f.unknown
+	if w.measured != nil {
+		w.measured()
+	}
+	return pod.MemoryUsage{WorkingSet: f.memory, Cache: f.cache, Threads: f.threads, Containers: map[string]int64{"main": f.memory}}, !f.unknown
 }
 
 func (w *world) DiskUsage(ctx context.Context, p *corev1.Pod) (pod.DiskUsage, error) {
@@ -189,6 +198,36 @@ func TestEvictions(t *testing.T) {
 		}, []string{
 			"conditions [MemoryPressure]", "EvictionThresholdMet: Attempting to reclaim memory: less than 52428Ki are available",
 			"evict large (1s) The node was low on resource: memory. Threshold quantity: 52428Ki, available: 14Mi. Container main was using 260Mi, request is 100Mi, has larger consumption of memory.",
+		}},
+		{"memory: pods that hold next to none stay", hard, func(w *world) {
+			w.add("tiny", 0, "", fakePod{memory: mib})
+			w.memory -= 100 * mib
+			w.add("culprit", 10, "", fakePod{memory: 900 * mib})
+			sleep(time.Minute)
+		}, []string{
+			"conditions [MemoryPressure]", "EvictionThresholdMet: Attempting to reclaim memory: less than 52428Ki are available",
+			"evict culprit (1s) The node was low on resource: memory. Threshold quantity: 52428Ki, available: 23Mi. Container main was using 900Mi, request is 0, has larger consumption of memory.",
+		}},
+		{"memory: the kernel is faster", hard, func(w *world) {
+			w.add("culprit", 0, "", fakePod{memory: 900 * mib})
+			w.add("innocent", 0, "", fakePod{memory: 100 * mib})
+			w.measured = func() { w.pods[0].memory = 0 }
+			sleep(time.Minute)
+		}, []string{"conditions [MemoryPressure]", "EvictionThresholdMet: Attempting to reclaim memory: less than 52428Ki are available"}},
+		{"stalls: only with little memory and a culprit, and then at once", hard, func(w *world) {
+			w.stalls = true
+			w.add("a", 0, "", fakePod{memory: 100 * mib})
+			sleep(time.Minute)
+			w.pods[0].memory = 10 * mib
+			w.add("honest", 0, "800Mi", fakePod{memory: 900 * mib, cache: 100 * mib})
+			sleep(time.Minute)
+			w.logf("later")
+			w.pods[0].memory = 20 * mib
+			w.m.CheckNow()
+			sleep(time.Millisecond)
+		}, []string{
+			"later", "conditions [MemoryPressure]", "EvictionThresholdMet: Attempting to reclaim memory: less than 128Mi are available",
+			"evict a (1s) The node was low on resource: memory. Threshold quantity: 128Mi, available: 104Mi. Container main was using 20Mi, request is 0, has larger consumption of memory.",
 		}},
 		{"the condition lasts for the transition period", hard, func(w *world) {
 			w.memory = 20 * mib

@@ -5,7 +5,7 @@
 //	m := eviction.New(eviction.Config{Hard: eviction.DefaultHard(), PressureTransitionPeriod: 5 * time.Minute}, deps)
 //	err := m.Run(ctx)
 //
-// On an idle node, it reads two small files and asks for the state of one file system every ten seconds.
+// On an idle node, it reads a few small files and asks for the state of one file system every ten seconds.
 package eviction
 
 import (
@@ -24,6 +24,7 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/pod"
+	"skiff/internal/chans"
 	"skiff/internal/files/diskusage"
 	"skiff/internal/kube/seconds"
 )
@@ -37,6 +38,8 @@ const (
 	// pauseFactor is how much longer than a search for something to reclaim the pause after it is, if there was
 	// nothing. The search may read many files.
 	pauseFactor = 20
+	// stallDecay is how long stalls that have ended still show in the kernel's average.
+	stallDecay = 16 * time.Second
 	// stopTimeout is how long an evicted pod may take to free its resources before another one is evicted.
 	stopTimeout = 30 * time.Second
 	// reminder is how often an event is recorded while the pressure does not end.
@@ -86,6 +89,7 @@ type Manager struct {
 	pressure   *pressure
 	conditions atomic.Pointer[[]corev1.NodeConditionType]
 	reminders  rate.Sometimes
+	wake       chan struct{}
 	// stuck are pods that did not end after their eviction.
 	stuck map[types.UID]bool
 	// pauses has the ends of the pauses in which nothing is reclaimed, by signal.
@@ -112,6 +116,7 @@ type usageKey struct {
 func New(cfg Config, deps Deps) *Manager {
 	m := &Manager{cfg: cfg, deps: deps, pressure: newPressure(cfg), reminders: rate.Sometimes{Interval: reminder}, stuck: map[types.UID]bool{}, pauses: map[Signal]time.Time{}}
 	m.firstUsage, m.deletedFiles, m.freeing = map[usageKey]int64{}, map[string]diskusage.Usage{}, map[Signal]freeing{}
+	m.wake = make(chan struct{}, 1)
 	m.conditions.Store(new([]corev1.NodeConditionType))
 	return m
 }
@@ -130,6 +135,8 @@ func (m *Manager) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
+		case <-m.wake:
+			timer.Reset(0)
 		case <-timer.C:
 			timer.Reset(m.sync(ctx))
 			if m.deps.Checked != nil {
@@ -139,12 +146,19 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 }
 
+// CheckNow makes Run check the resources without delay.
+func (m *Manager) CheckNow() { chans.Notify(m.wake) }
+
 // Observe updates Conditions. It is called before Run, so that the node's first status is right.
 func (m *Manager) Observe(ctx context.Context) { m.observe(ctx, time.Now()) }
 
 // observe reads what is left, and returns the thresholds for which something must be reclaimed.
 func (m *Manager) observe(ctx context.Context, now time.Time) []threshold {
 	m.seen, m.seenAt = m.deps.Node.observe(ctx), now
+	// A small box also stalls while it starts pods, and must not refuse them for that.
+	if _, stalls := m.seen[stalledMemory]; stalls && len(m.rank(ctx, stalledMemory)) == 0 {
+		delete(m.seen, stalledMemory)
+	}
 	act := m.pressure.update(now, m.seen)
 	if conditions := m.pressure.conditions(now); !slices.Equal(conditions, m.Conditions()) {
 		m.conditions.Store(&conditions)
@@ -170,6 +184,7 @@ func (m *Manager) sync(ctx context.Context) time.Duration {
 			continue
 		}
 		if m.reclaim(ctx, t) {
+			m.pauses[stalledMemory] = time.Now().Add(stallDecay)
 			return minPeriod
 		}
 		ended := time.Now()
@@ -202,7 +217,10 @@ func (m *Manager) reclaim(ctx context.Context, t threshold) bool {
 	if len(candidates) == 0 || ctx.Err() != nil {
 		return false
 	}
-	m.evictCandidate(ctx, t, candidates[0], o)
+	// If the kernel has killed the culprit meanwhile, another pod is the first now.
+	if m.deps.Node.observe(ctx).met(t, true) {
+		m.evictCandidate(ctx, t, candidates[0], o)
+	}
 	return true
 }
 

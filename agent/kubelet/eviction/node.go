@@ -7,6 +7,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/stats"
 )
 
@@ -98,10 +99,7 @@ func SameDisk(a, b string) bool {
 func (m *Machine) observe(ctx context.Context) observations {
 	o := observations{}
 	if memory, err := stats.ReadMemory(); err == nil {
-		o[MemoryAvailable] = observation{int64(memory.Available()), int64(memory.Total)}
-	}
-	if used, limit, ok := m.Pods(); ok {
-		o[allocatableMemory] = observation{limit - used, limit}
+		m.observeMemory(o, memory)
 	}
 	o.disk(m.Dir, NodeFsAvailable, NodeFsInodesFree)
 	if images := m.disks(ctx).images; images != "" {
@@ -119,6 +117,21 @@ func (m *Machine) observe(ctx context.Context) observations {
 		}
 	}
 	return o
+}
+
+// stalledPercent is the share of the last ten seconds from which waiting for memory is thrashing.
+const stalledPercent = 20
+
+func (m *Machine) observeMemory(o observations, memory stats.Memory) {
+	total := int64(memory.Total)
+	o[MemoryAvailable] = observation{int64(memory.Available()), total}
+	if used, limit, ok := m.Pods(); ok {
+		// As in the node's allocatable memory, a percentage is one of the box.
+		o[allocatableMemory] = observation{limit - used, total}
+	}
+	if p := cgroup.ReadPressure(); p != nil && p.Memory.Some.Avg10 >= stalledPercent {
+		o[stalledMemory] = observation{int64(memory.Obtainable), total}
+	}
 }
 
 // disk observes a file system. Some, such as btrfs, have no limit for inodes.

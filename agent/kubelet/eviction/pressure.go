@@ -81,7 +81,8 @@ func (p *pressure) conditions(now time.Time) []corev1.NodeConditionType {
 // wait returns the time until the next observation. It is shorter if a threshold would be met earlier, should everything
 // be used up as fast as since the observation before, and if a grace period or a condition ends.
 func (p *pressure) wait(now time.Time, before, o observations, between time.Duration) time.Duration {
-	wait := checkPeriod
+	// A short pause in the growth does not mean that it has ended.
+	wait := max(2*min(between, checkPeriod/2), minPeriod)
 	for _, t := range p.thresholds {
 		was, seen := before[t.signal], o[t.signal]
 		left := seen.available - t.value.Of(seen.capacity)

@@ -24,6 +24,10 @@ const (
 	// A pod that uses less is not evicted to free a disk: others fill it, and without the pod, it would be as full.
 	worthwhileBytes  = 1 << 20
 	worthwhileInodes = 100
+	// The same applies to memory.
+	worthwhileMemory = 2 << 20
+	// stallingMemory is how far a pod must exceed its request to be held responsible for stalls, which have many causes.
+	stallingMemory = 16 << 20
 )
 
 // candidate is a pod that could be evicted.
@@ -42,6 +46,19 @@ type candidate struct {
 // exceeds reports whether the pod uses more than it has requested.
 func (c *candidate) exceeds() bool { return c.usage > c.request }
 
+// helps reports whether an eviction of the pod would make a difference to a signal.
+func (c *candidate) helps(s Signal) bool {
+	switch {
+	case s == stalledMemory:
+		return c.usage-c.request >= stallingMemory
+	case kinds[s].condition == corev1.NodeMemoryPressure:
+		return !c.known || c.usage >= worthwhileMemory
+	case kinds[s].condition == corev1.NodeDiskPressure:
+		return c.usage >= worthwhile(s)
+	}
+	return true
+}
+
 // rank returns the pods that could be evicted because of a signal, the first one first. As in upstream's kubelet, these are
 // pods whose memory usage is unknown, then those that use more than they have requested, then those with a low priority, then
 // those that exceed their request the most. For process IDs, which cannot be requested, the priority comes first.
@@ -54,11 +71,9 @@ func (m *Manager) rank(ctx context.Context, s Signal) []candidate {
 		if m.stuck[p.UID] || container.IsCritical(p) {
 			continue
 		}
-		c := m.measure(ctx, p, s)
-		if kinds[s].condition == corev1.NodeDiskPressure && c.usage < worthwhile(s) {
-			continue
+		if c := m.measure(ctx, p, s); c.helps(s) {
+			all = append(all, c)
 		}
-		all = append(all, c)
 	}
 	slices.SortStableFunc(all, func(a, b candidate) int {
 		if s == PIDAvailable {
@@ -93,6 +108,9 @@ func (m *Manager) measure(ctx context.Context, p *corev1.Pod, s Signal) candidat
 	if resource == corev1.ResourceMemory || resource == pids {
 		usage, ok := m.deps.Pods.MemoryUsage(p)
 		c.known, c.usage, c.containers = ok, usage.WorkingSet, usage.Containers
+		if s.isDerived() { // for these, the cache is available
+			c.usage -= usage.Cache
+		}
 		if resource == pids {
 			c.usage, c.containers = usage.Threads, nil
 		}

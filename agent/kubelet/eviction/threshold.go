@@ -31,6 +31,15 @@ const (
 // allocatableMemory is the memory that pods may still use together. It has the hard threshold of MemoryAvailable.
 const allocatableMemory Signal = "allocatableMemory.available"
 
+// stalledMemory is what is free or a cache while processes wait for memory. The cache is too small for their code then, and
+// a small box freezes long before MemoryAvailable is low. It has stalledThreshold, unless that has no hard threshold.
+const stalledMemory Signal = "stalledMemory.available"
+
+var stalledThreshold = Amount{Quantity: 128 << 20, Fraction: 0.125}
+
+// isDerived reports whether a signal has no threshold of its own.
+func (s Signal) isDerived() bool { return s == allocatableMemory || s == stalledMemory }
+
 // resources that are not in the API.
 const (
 	inodes corev1.ResourceName = "inodes"
@@ -46,6 +55,7 @@ type kind struct {
 var kinds = map[Signal]kind{
 	MemoryAvailable:   {corev1.ResourceMemory, corev1.NodeMemoryPressure},
 	allocatableMemory: {corev1.ResourceMemory, corev1.NodeMemoryPressure},
+	stalledMemory:     {corev1.ResourceMemory, corev1.NodeMemoryPressure},
 	NodeFsAvailable:   {corev1.ResourceEphemeralStorage, corev1.NodeDiskPressure},
 	NodeFsInodesFree:  {inodes, corev1.NodeDiskPressure},
 	ImageFsAvailable:  {corev1.ResourceEphemeralStorage, corev1.NodeDiskPressure},
@@ -148,12 +158,15 @@ type threshold struct {
 // thresholds returns all thresholds that are not turned off. Those for memory come first, because it runs out fast.
 func (c Config) thresholds() []threshold {
 	var all []threshold
-	for _, signal := range []Signal{MemoryAvailable, allocatableMemory, NodeFsAvailable, ImageFsAvailable, NodeFsInodesFree, ImageFsInodesFree, PIDAvailable} {
+	for _, signal := range []Signal{MemoryAvailable, allocatableMemory, stalledMemory, NodeFsAvailable, ImageFsAvailable, NodeFsInodesFree, ImageFsInodesFree, PIDAvailable} {
 		key := signal
-		if signal == allocatableMemory {
+		if signal.isDerived() {
 			key = MemoryAvailable
 		}
 		if value := c.Hard[key]; value != (Amount{}) {
+			if signal == stalledMemory {
+				value = stalledThreshold
+			}
 			all = append(all, threshold{signal: signal, value: value, reclaim: c.MinimumReclaim[key]})
 		}
 		if value := c.Soft[signal]; value != (Amount{}) {
@@ -166,13 +179,13 @@ func (c Config) thresholds() []threshold {
 // ParseSignal returns the signal with that name.
 func ParseSignal(name string) (Signal, error) {
 	signal := Signal(name)
-	if _, ok := kinds[signal]; ok && signal != allocatableMemory {
+	if _, ok := kinds[signal]; ok && !signal.isDerived() {
 		return signal, nil
 	}
 	if strings.HasPrefix(name, "containerfs.") {
 		return "", fmt.Errorf("%s has the threshold of the file system on which containers are: set nodefs or imagefs", name)
 	}
-	known := slices.DeleteFunc(slices.Sorted(maps.Keys(kinds)), func(s Signal) bool { return s == allocatableMemory })
+	known := slices.DeleteFunc(slices.Sorted(maps.Keys(kinds)), Signal.isDerived)
 	return "", fmt.Errorf("unknown signal %q, expected one of %v", name, known)
 }
 

@@ -36,7 +36,7 @@ type disks struct {
 func readDisks(dataDir string) (*disks, error) {
 	d := &disks{dataDir: dataDir}
 	if err := atomicfile.ReadJSON(filepath.Join(dataDir, disksFile), d); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w; it tells which disks have volumes: check that all are mounted, then move it away", err)
 	}
 	former, err := os.ReadFile(d.main().join(formerDisksFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -52,6 +52,10 @@ func (m *Manager) Evict(pod *corev1.Pod, e Eviction) <-chan struct{} {
 	done := make(chan struct{})
 	known := m.notify(pod.UID, func(w *worker) {
 		w.awaited = append(w.awaited, done)
+		// A pod can make the start of a container hang, and others would be evicted in its place.
+		if w.op != nil && w.op.hurry != nil {
+			w.op.hurry()
+		}
 		switch {
 		case w.tornDown:
 			w.release()
@@ -117,6 +121,8 @@ func (m *Manager) snapshotOf(uid types.UID) *snapshot {
 // MemoryUsage is the memory that a pod uses, in bytes, and the number of its processes and threads.
 type MemoryUsage struct {
 	WorkingSet, Threads int64
+	// Cache is the part of the working set that the kernel can reclaim while the pod runs.
+	Cache int64
 	// Containers has the working sets of the running containers, by name.
 	Containers map[string]int64
 }
@@ -129,11 +135,15 @@ func (m *Manager) MemoryUsage(pod *corev1.Pod) (MemoryUsage, bool) {
 	}
 	read, path := m.cfg.Cgroups.Reader(), m.cfg.Cgroups.PodPath(pod.UID, container.QOS(pod))
 	defer read.Close()
-	all, err := read.Usage(path, nil)
+	all, err := read.Basic(path)
 	if err != nil {
 		return MemoryUsage{}, errors.Is(err, fs.ErrNotExist)
 	}
-	out := MemoryUsage{WorkingSet: int64(all.Memory.WorkingSet()) + contentMemory(m.cfg.Volumes, pod), Threads: int64(all.Threads), Containers: map[string]int64{}}
+	out := MemoryUsage{
+		WorkingSet: int64(all.Memory.WorkingSet()) + contentMemory(m.cfg.Volumes, pod),
+		Cache:      max(int64(all.Memory.WorkingSet())-int64(all.Memory.Unreclaimable()), 0),
+		Threads:    int64(read.Threads(path)), Containers: map[string]int64{},
+	}
 	for _, c := range s.containers {
 		if !c.running {
 			continue

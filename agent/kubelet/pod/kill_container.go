@@ -40,6 +40,9 @@ func (w *worker) killAll(alive []*instance) {
 	if w.shutdown != nil {
 		grace = min(grace, w.shutdown.grace)
 	}
+	if w.removed && !isStatic(w.pod) { // no quota counts it any longer
+		grace = min(grace, corev1.DefaultTerminationGracePeriodSeconds)
+	}
 	var o *terminationOrder
 	if len(w.kills) == 0 {
 		o = newTerminationOrder(w.pod, alive)

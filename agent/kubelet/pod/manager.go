@@ -67,6 +67,10 @@ type Config struct {
 	SandboxDir func(id string) string
 	// Pressure, if not nil, returns why a pod may not start while the node lacks something, "" if it may.
 	Pressure func(*corev1.Pod) string
+	// Resumed, if not nil, gets the addresses of a pod when it is ready after a boot, and none when it no longer is.
+	Resumed func(types.UID, []corev1.PodIP)
+	// CanStart, if not nil, reports whether memory and disk allow another start of a sandbox or a container besides some.
+	CanStart func(running int) bool
 	// Started, if not nil, is called with the ID and the log path of every started container.
 	Started func(id, logPath string)
 	Log     *slog.Logger
@@ -105,7 +109,9 @@ type Manager struct {
 	evictions     evictions
 	terminations  terminations
 	sandboxStarts sandboxStarts
-	resizes       resizeCounts
+
+	starts  startQueue
+	resizes resizeCounts
 }
 
 // NewManager returns a Manager. Call Run to start it.
@@ -124,6 +130,7 @@ func NewManager(cfg Config) *Manager {
 		cfg: cfg, ctx: ctx, cancel: cancel, nodeIP: cfg.Node.IPs,
 		workers:    map[types.UID]*worker{},
 		durations:  newDurations(),
+		starts:     startQueue{hasRoom: cfg.CanStart},
 		crashLoops: backoff.New(10*time.Second, 5*time.Minute),
 		unwritten:  rate.Sometimes{Interval: time.Minute}, undeleted: rate.Sometimes{Interval: time.Minute}, unmeasured: rate.Sometimes{Interval: time.Minute},
 		setupBackoff:    backoff.New(500*time.Millisecond, 2*time.Minute),

@@ -13,10 +13,11 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/internal/files/atomicfile"
+	"skiff/internal/kube/nodeutil"
 )
 
 const (
-	reasonShutdown  = "NodeShutdown"
+	reasonShutdown  = nodeutil.ReasonNodeShutdown
 	messageShutdown = "The container was stopped for a shutdown of the node, and starts again with it"
 	// withdrawalTime is how long containers keep serving after they are no longer ready, while proxies drop their endpoints.
 	withdrawalTime = 500 * time.Millisecond
@@ -161,6 +162,9 @@ func (w *worker) setInterrupted(s *corev1.ContainerStatus) {
 	if t := s.State.Terminated; t != nil && t.Reason == reasonShutdown && w.termination == nil && !ephemeral {
 		s.LastTerminationState = s.State
 		s.State = corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: reasonShutdown, Message: messageShutdown}}
+		if w.shutdown == nil { // the node is back, so it waits for the same things as a new container
+			s.State.Waiting = &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}
+		}
 	}
 }
 
@@ -168,4 +172,17 @@ func (w *worker) setInterrupted(s *corev1.ContainerStatus) {
 // new sandbox after a boot.
 func (w *worker) completedForGood(c *corev1.Container, before *corev1.ContainerStatus) bool {
 	return before != nil && before.State.Terminated != nil && before.State.Terminated.ExitCode == 0 && !shouldRestart(w.pod, c, 0) && !hasRestartAllRule(w.pod)
+}
+
+// reportResumed calls Config.Resumed if there is news.
+func (w *worker) reportResumed() {
+	var ips []corev1.PodIP
+	ready := slices.ContainsFunc(w.status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue })
+	if ready && w.termination == nil && w.shutdown == nil && len(w.runtime.sandboxes) > 0 && w.runtime.sandboxes[0].Metadata.GetAttempt() > 0 {
+		ips = w.status.PodIPs
+	}
+	if w.m.cfg.Resumed != nil && !slices.Equal(ips, w.resumed) {
+		w.resumed = ips
+		w.m.cfg.Resumed(w.uid, ips)
+	}
 }

@@ -32,9 +32,9 @@ func (w *worker) syncSandbox(attempt uint32) {
 		w.event(corev1.EventTypeNormal, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
 	}
 	pod, old, empty := w.pod, w.runtime.sandboxes, w.emptySandboxes()
-	m := w.m
+	m, at := w.m, w.place(w.sandboxErr != "")
 	w.begin(opSandbox, "", func(ctx context.Context) func(*worker) {
-		err := m.makeSandbox(ctx, pod, attempt, old, empty)
+		err := m.makeSandbox(ctx, pod, at, attempt, old, empty)
 		return func(w *worker) { w.endSandbox(err) }
 	})
 }
@@ -70,7 +70,7 @@ func (w *worker) emptySandboxes() map[string]bool {
 }
 
 // makeSandbox stops the old sandboxes, removes the empty ones, and runs a new one.
-func (m *Manager) makeSandbox(ctx context.Context, pod *corev1.Pod, attempt uint32, old []*runtimeapi.PodSandboxStatus, empty map[string]bool) error {
+func (m *Manager) makeSandbox(ctx context.Context, pod *corev1.Pod, at place, attempt uint32, old []*runtimeapi.PodSandboxStatus, empty map[string]bool) error {
 	if !container.HostNetwork(pod) && m.cfg.NetworkReady != nil {
 		if err := m.cfg.NetworkReady(); err != nil {
 			return networkError{err}
@@ -95,6 +95,11 @@ func (m *Manager) makeSandbox(ctx context.Context, pod *corev1.Pod, attempt uint
 	if err != nil {
 		return err
 	}
+	done, err := m.starts.wait(ctx, at)
+	if err != nil {
+		return err
+	}
+	defer done()
 	_, err = m.cfg.Runtime.RunPodSandbox(ctx, &runtimeapi.RunPodSandboxRequest{Config: cfg, RuntimeHandler: h.name})
 	m.sandboxStarts.add(pod, err)
 	return err

@@ -30,7 +30,7 @@ const (
 const startRetry = 10 * time.Second
 
 const (
-	// stopDelay is the time for which a stopping kubelet waits for a container's start.
+	// stopDelay is the time for which a stopping kubelet, or an eviction, waits for a container's start.
 	stopDelay = 3 * time.Second
 	// deleteDelay is the time for which the end of a pod waits for it. It is upstream's runtimeRequestTimeout.
 	deleteDelay = 2 * time.Minute
@@ -44,6 +44,7 @@ type startRequest struct {
 	attempt   uint32
 	ips       []string
 	restarts  int
+	place     place
 	// dead are the IDs of earlier instances to remove, all but the last.
 	dead   []string
 	target string
@@ -68,6 +69,7 @@ func (w *worker) beginStart(c *corev1.Container, sandbox string) {
 	} else {
 		r.restarts = w.m.cfg.Node.RestartsFromLogs(w.pod, c.Name)
 	}
+	r.place = w.place(w.runtime.latestIn(sandbox, c.Name) != nil)
 	seen := false
 	for i := range w.runtime.containers {
 		if one := &w.runtime.containers[i]; one.Metadata.GetName() == c.Name && one.State != stateRunning {
@@ -86,10 +88,13 @@ func (w *worker) beginStart(c *corev1.Container, sandbox string) {
 		}
 	}
 	m := w.m
+	patience, hurry := context.WithCancel(m.ctx)
 	w.begin(opStart, c.Name, func(ctx context.Context) func(*worker) {
-		err := m.startContainer(ctx, w, r)
+		defer hurry()
+		err := m.startContainer(ctx, patience, w, r)
 		return func(w *worker) { w.endStart(c, err) }
 	})
+	w.op.hurry = hurry
 }
 
 func restartCount(i *instance) int {
@@ -115,7 +120,7 @@ func (w *worker) endStart(c *corev1.Container, err *startError) {
 }
 
 // startContainer performs the start. It runs outside of the worker's goroutine.
-func (m *Manager) startContainer(ctx context.Context, w *worker, r startRequest) *startError {
+func (m *Manager) startContainer(ctx, patience context.Context, w *worker, r startRequest) *startError {
 	h, err := m.runtimeHandler(ctx, r.pod)
 	if err != nil {
 		return m.failedStart(ctx, r, reasonConfigError, err)
@@ -141,6 +146,11 @@ func (m *Manager) startContainer(ctx context.Context, w *worker, r startRequest)
 	if err != nil {
 		return m.failedStart(ctx, r, reasonConfigError, err)
 	}
+	done, err := m.starts.wait(ctx, r.place)
+	if err != nil {
+		return m.failedStart(ctx, r, reasonCreateError, err)
+	}
+	defer done()
 	for _, id := range r.dead {
 		m.removeContainer(ctx, r.pod, id)
 	}
@@ -153,11 +163,12 @@ func (m *Manager) startContainer(ctx context.Context, w *worker, r startRequest)
 	if err := m.cfg.Node.LinkLog(r.pod, r.container.Name, created.ContainerId, logPath); err != nil {
 		m.cfg.Log.Warn("log collectors may not find the log of a container", "pod", r.pod.Namespace+"/"+r.pod.Name, "container", r.container.Name, "err", err)
 	}
-	if err := m.runContainer(ctx, created.ContainerId); err != nil {
+	if err := m.runContainer(ctx, patience, created.ContainerId); err != nil {
 		e := m.failedStart(ctx, r, reasonRunError, err)
 		e.retry = 0 // the crash loop back-off determines the delay
 		return e
 	}
+	done() // a hook may take any time
 	if m.cfg.Started != nil {
 		m.cfg.Started(created.ContainerId, logPath)
 	}
@@ -167,15 +178,15 @@ func (m *Manager) startContainer(ctx context.Context, w *worker, r startRequest)
 
 // runContainer starts a created container. The runtime would report an interrupted start as a failure of the
 // container, so a start that has begun is completed if the pod is deleted or the kubelet stops meanwhile, unless
-// it takes longer than deleteDelay or stopDelay.
-func (m *Manager) runContainer(wanted context.Context, id string) error {
+// it takes longer than deleteDelay, or than stopDelay after the end of patience.
+func (m *Manager) runContainer(wanted, patience context.Context, id string) error {
 	if err := wanted.Err(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(wanted))
 	defer cancel()
 	defer context.AfterFunc(wanted, func() { time.AfterFunc(deleteDelay, cancel) })()
-	defer context.AfterFunc(m.ctx, func() { time.AfterFunc(stopDelay, cancel) })()
+	defer context.AfterFunc(patience, func() { time.AfterFunc(stopDelay, cancel) })()
 	_, err := m.cfg.Runtime.StartContainer(ctx, &runtimeapi.StartContainerRequest{ContainerId: id})
 	return err
 }

@@ -76,7 +76,7 @@ func TestStartIsCompleted(t *testing.T) {
 				default:
 					time.AfterFunc(time.Millisecond, remove)
 				}
-				if err := m.runContainer(ctx, "c"); !errors.Is(err, test.want) {
+				if err := m.runContainer(ctx, running, "c"); !errors.Is(err, test.want) {
 					t.Errorf("got %v, want %v", err, test.want)
 				}
 			})

@@ -61,6 +61,7 @@ func (w *worker) sync(ctx context.Context) {
 		w.updateStatus()
 	}
 	w.publish()
+	w.reportResumed()
 	w.syncMirror()
 	w.writeStatus()
 }

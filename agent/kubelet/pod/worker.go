@@ -76,6 +76,8 @@ type worker struct {
 	// shutdowns have stopped; it is nil until it was read.
 	shutdown    *shutdown
 	interrupted []string
+	// resumed is what Config.Resumed has got last.
+	resumed []corev1.PodIP
 	// awaited are closed once the pod's resources are free.
 	awaited []chan struct{}
 	// tornDown is true once everything except the dead containers has been removed.
@@ -138,6 +140,8 @@ type containerSnapshot struct {
 type operation struct {
 	name, container string
 	cancel          context.CancelFunc
+	// hurry, if not nil, also gives up what outlasts cancel.
+	hurry context.CancelFunc
 }
 
 // waitingReason is why a container is not running.

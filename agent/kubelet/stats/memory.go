@@ -13,6 +13,8 @@ type Memory struct {
 	SwapTotal, SwapFree                   uint64
 	// HugePages is set aside for huge pages, whether they are in use or not.
 	HugePages uint64
+	// Obtainable is MemAvailable: what is free, or a cache. That includes the code of the programs that run.
+	Obtainable uint64
 }
 
 // ReadMemory reads /proc/meminfo.
@@ -27,6 +29,8 @@ func parseMemory(meminfo []byte) (m Memory, err error) {
 			m.Total = n
 		case "MemFree":
 			m.Free = n
+		case "MemAvailable":
+			m.Obtainable = n
 		case "AnonPages":
 			m.Anon = n
 		case "Buffers", "Cached", "SwapCached": // all pages of files, as the kernel counts them for cgroups

@@ -53,7 +53,7 @@ func cgroups(context.Context) Result {
 	}
 	switch {
 	case version == "":
-		return fail("none mounted", "mount cgroup2 on "+cgroupRoot)
+		return fail("none mounted", "mount cgroup2 on "+cgroupRoot+", or with OpenRC, run rc-service cgroups start")
 	case slices.Contains(missing, "memory"):
 		return warn(version+" without "+strings.Join(missing, ", "), "memory limits are not enforced: "+enableMemory("/"))
 	case len(missing) > 0:

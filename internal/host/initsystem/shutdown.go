@@ -13,6 +13,9 @@ import (
 	"skiff/internal/host/process"
 )
 
+// AnswerTimeout is how long ShuttingDown may take. systemd is very busy when a shutdown begins, with a unit for each mount.
+const AnswerTimeout = time.Minute
+
 // ShuttingDown reports whether the init system is shutting the box down or rebooting it, rather than stopping one service.
 // procd does not tell, so the script for it runs `skiff stop --all`.
 func ShuttingDown(ctx context.Context) bool { return shuttingDown(ctx, "/") }
@@ -29,7 +32,7 @@ func shuttingDown(ctx context.Context, root string) bool {
 }
 
 func systemdIsStopping(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
 	defer cancel()
 	m, err := dbus.NewSystemdConnectionContext(ctx)
 	if err != nil {

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/containerd/cgroups/v3"
 	"github.com/containerd/cgroups/v3/cgroup1"
@@ -116,4 +118,24 @@ func (c *container) pids() ([]uint64, error) {
 func (c *container) hasProcess(pid int) bool {
 	groups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	return strings.Contains(string(groups), "/"+c.id)
+}
+
+// removeEmptyCgroup reports whether it has found and removed the container's cgroup. The kernel refuses that while it
+// has processes or children.
+func (c *container) removeEmptyCgroup() (removed bool) {
+	if c.record.SharesPIDs || !strings.HasSuffix(c.record.Cgroup, "/"+c.id) {
+		return false
+	}
+	hierarchies := []string{"/sys/fs/cgroup"}
+	if cgroups.Mode() != cgroups.Unified {
+		hierarchies, _ = filepath.Glob("/sys/fs/cgroup/*") // only fails for a bad pattern
+	}
+	for _, dir := range hierarchies {
+		err := syscall.Rmdir(filepath.Join(dir, c.record.Cgroup))
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return false
+		}
+		removed = removed || err == nil
+	}
+	return removed
 }

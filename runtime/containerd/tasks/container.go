@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -234,10 +235,21 @@ func (c *container) delete(ctx context.Context) (*runtime.Exit, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.runtime.runc(ctx, nil, "delete", "--force", c.id); err != nil {
+	if err := c.destroy(ctx); err != nil {
 		return nil, err
 	}
 	c.stdio.close()
 	c.closeExecs()
 	return exit, c.bundle.remove()
+}
+
+// destroy removes what runc has made for the container. Usually, that is an empty cgroup and a small directory. A process
+// of runc for each would fill a small box when many containers end at once.
+func (c *container) destroy(ctx context.Context) error {
+	var spec struct{ Hooks *specs.Hooks }
+	hasHooks := readJSON(c.bundle.path(specFile), &spec) != nil || spec.Hooks != nil && len(spec.Hooks.Poststop) > 0
+	if cfg := c.runtime.cfg; !hasHooks && c.removeEmptyCgroup() {
+		return os.RemoveAll(filepath.Join(cfg.RuncRoot, cfg.Namespace, c.id))
+	}
+	return c.runtime.runc(ctx, nil, "delete", "--force", c.id)
 }

@@ -56,7 +56,7 @@ func (p *place) killAll(in instance.Instance) error {
 func cgroups(in instance.Instance) []string {
 	var dirs []string
 	for _, root := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/*"} {
-		for _, name := range []string{in.CgroupParent(), in.IngressCgroup()} {
+		for _, name := range []string{in.CgroupParent(), in.IngressCgroup(), in.OwnCgroup()} {
 			found, _ := filepath.Glob(root + name) // the pattern is valid
 			dirs = append(dirs, found...)
 		}
