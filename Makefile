@@ -108,7 +108,17 @@ test-vm: ## tests that need iSCSI, project quotas or WireGuard, in a virtual mac
 test-resources: build ## end-to-end tests with cgroup v2, swap, huge pages and NUMA nodes, in a virtual machine
 	go test -count=1 -v -parallel 1 -timeout 60m -exec '$(CURDIR)/scripts/vm --e2e' ./test/e2e \
 		-run 'Test(ExclusiveCPU|Swap|ReservedCgroup|ResizeAfterKill)$$'
-	VM_KERNEL_OPTIONS=cgroup_disable=memory go test -count=1 -v -exec '$(CURDIR)/scripts/vm --e2e' ./test/e2e -run TestBootWithoutMemoryCgroup
+	VM_KERNEL_OPTIONS=cgroup_disable=memory,cpu,pids go test -count=1 -v -exec '$(CURDIR)/scripts/vm --e2e' ./test/e2e -run TestBootWithoutMemoryCgroup
+
+.PHONY: test-boxes
+test-boxes: DIST_ARCHS = $(sort arm64 arm $(shell go env GOHOSTARCH))
+test-boxes: root dist ## run small emulated machines through reboots, power cuts and greedy pods, or only TEST=TestLife/arm64; needs root
+	@scripts/example $(DIST_ARCHS)
+	SKIFF_DIST=$(CURDIR)/dist go test ./test/boxes -count=1 -v -timeout 3h -run '$(TEST)'
+
+.PHONY: soak
+soak: build ## create and delete COUNT=20000 pods, and check that the server holds no more than before; needs root, takes an hour
+	SKIFF_SOAK=$(or $(COUNT),20000) go test ./test/e2e -count=1 -run TestSoak -v -timeout 6h
 
 .PHONY: test-kill
 test-kill: build ## kill an agent, a server and the helpers of their containers 24 times while pods are created and deleted; needs root

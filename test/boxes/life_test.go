@@ -1,0 +1,103 @@
+package boxes
+
+import (
+	"os"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"skiff/test/install/testrelease"
+)
+
+// TestLife runs the tutorial and ten more pods, which must all be back after a reboot and after a power cut.
+func TestLife(t *testing.T) {
+	for name, of := range map[string]model{
+		"arm64":   {arch: "arm64", kernel: commonKernel, megabytes: 256, iops: 100},
+		"armv7":   {arch: "arm", kernel: oldestKernel, megabytes: 256, cgroupV1: true},
+		"systemd": {arch: runtime.GOARCH, kernel: newestKernel, megabytes: 512, systemd: true, options: "mitigations=off"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			files := of.files(t)
+			files["root/bin/example/any/images.tar.gz"] = read(t, "../../bin/example/"+of.arch+"/images.tar.gz")
+			install := "bin/skiff install"
+			if of.systemd {
+				install = publish(t, files)
+			}
+			m := newMachine(t, of, files)
+			t.Log(m.run("uname -rm; grep MemTotal /proc/meminfo"))
+			empty := m.shutDown()
+			m.boot()
+			for _, step := range tutorial(t) {
+				m.run(strings.NewReplacer("ADDRESS", address, "bin/skiff install", install).Replace(step))
+			}
+			b := serveWeb(m)
+			if of.systemd {
+				b.run("skiff kubectl exec deployment/web -- busybox cat /proc/1/attr/current | grep '(enforce)'")
+			}
+			b.expectNoOOMKill()
+
+			t.Logf("the shutdown took %.1f s, and %.1f s without Skiff", b.shutDown().Seconds(), empty.Seconds())
+			b.boot()
+			for _, p := range b.awaitWeb() {
+				if last := p.Status.ContainerStatuses[0].LastTerminationState.Terminated; last == nil || last.Reason != "NodeShutdown" {
+					t.Errorf("%s was not stopped gracefully: %v", p.Name, last)
+				}
+			}
+			b.cutPower()
+			b.boot()
+			b.awaitWeb()
+			b.run("curl -K curlrc https://notes.home.arpa/keys/todo | grep 'buy milk'")
+			b.expectNoOOMKill()
+		})
+	}
+}
+
+// tutorial returns the steps of the tutorial that need one box.
+func tutorial(t *testing.T) (steps []string) {
+	page, _, found := strings.Cut(string(read(t, "../../docs/getting-started/tutorial.md")), "Add a second and a third box")
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(page, -1) {
+		steps = append(steps, block[1])
+	}
+	if !found || len(steps) == 0 {
+		t.Fatal("the tutorial has changed its structure")
+	}
+	return steps
+}
+
+// publish replaces the executable among a box's files with a release of it, and returns the line that installs that.
+func publish(t *testing.T, files map[string][]byte) string {
+	version := strings.Fields(output(t, os.Getenv("SKIFF_DIST")+"/skiff-"+runtime.GOARCH, "version"))[1]
+	for name, data := range testrelease.New(t, version, testrelease.NewKey(t), files["root/bin/skiff"]) {
+		files["srv/"+name] = data
+	}
+	delete(files, "root/bin/skiff")
+	return "busybox httpd -p 127.0.0.1:8000 -h /srv; curl -fsSL http://127.0.0.1:8000/install.sh | sh -s - --mirror http://127.0.0.1:8000"
+}
+
+// TestSmallest runs ten pods on the smallest box that Skiff is made for.
+func TestSmallest(t *testing.T) {
+	t.Parallel()
+	b := newBox(t, model{arch: "arm64", kernel: commonKernel, megabytes: 128})
+	b.expectNoOOMKill()
+	b.cutPower()
+	b.boot()
+	b.awaitWeb()
+	b.expectNoOOMKill()
+	t.Log(b.run("grep -E '^(MemTotal|MemAvailable|AnonPages|Slab)' /proc/meminfo"))
+}
+
+// TestWithoutMemoryCgroup boots as Raspberry Pi OS does.
+func TestWithoutMemoryCgroup(t *testing.T) {
+	t.Parallel()
+	b := newBox(t, model{arch: "arm64", kernel: commonKernel, megabytes: 256, options: "cgroup_disable=memory"})
+	b.run("{ skiff status || true; } | grep cgroup_enable=memory")
+	limited := shellPod(takesMemory)
+	limited.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("10Mi")}
+	b.endure(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "limited"}, Spec: limited}, isEvicted)
+}
