@@ -159,7 +159,6 @@ func (k *Kubelet) makeNode() {
 		podCIDRs: podCIDRs{apply: k.deps.OnPodCIDRs},
 		// Pod statuses include the node's addresses.
 		ipsChanged:   func() { k.pods.Resync() },
-		recovered:    func() { k.pods.ServerRecovered() },
 		volumesInUse: k.volumesInUse,
 		addDevices:   k.addDevices,
 		newBox:       k.newBox,
@@ -280,6 +279,7 @@ func (k *Kubelet) makeManagers() {
 		Claims: k.claims, CanStart: canStart, Resumed: k.deps.Resumed,
 		Pressure: func(p *corev1.Pod) string { return k.eviction.Admit(p) },
 	}))
+	k.nodeStatus.recovered = k.pods.ServerRecovered
 }
 
 // NodeIPs returns the node's addresses.
