@@ -18,6 +18,7 @@ import (
 	"skiff/internal/host/mounts"
 	"skiff/internal/host/wellknown"
 	"skiff/proxy/overlay"
+	"skiff/runtime/cni"
 	"skiff/runtime/containerd"
 	"skiff/runtime/instance"
 )
@@ -33,6 +34,12 @@ func FollowMove(dir *datadir.Dir) error {
 			}
 		}
 		was := instance.At(last.Path, last.Real)
+		if was != instance.Of(now.Path) {
+			// It names the old bridge, which a pod could get before the runtime has read the new file.
+			if err := cni.RemoveConfig(containerd.CNIConfDir(now.Path)); err != nil {
+				return err
+			}
+		}
 		same := was == instance.Of(now.Path) && (last.Files == "" || last.Files == now.Files)
 		hadNode := containerd.DataDirOf(was) != "" || dir.Marker().RuntimeEndpoint != "" && last.Files != ""
 		if same || last.NetNS.BeforeReboot() || !hadNode {

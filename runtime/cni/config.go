@@ -126,3 +126,8 @@ func (c Config) Write(confDir string) (changed bool, err error) {
 	}
 	return true, atomicfile.Write(path, data, configMode)
 }
+
+// RemoveConfig removes the file that Write has written, if it exists.
+func RemoveConfig(confDir string) error {
+	return atomicfile.Remove(filepath.Join(confDir, configFile))
+}
