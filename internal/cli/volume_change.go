@@ -68,11 +68,14 @@ func (s selection) suggest(client *volumeClient, name string) string {
 	if client.Command.Name != "undelete" {
 		return ""
 	}
-	var claims []string
+	var claims, namesakes []string
 	for _, v := range client.in(s.states...) {
 		if claims = append(claims, printable.Text(v.ClaimKey())); v.Claim == name {
-			return ", did you mean " + printable.Text(v.ClaimKey()) + "?"
+			namesakes = append(namesakes, printable.Text(v.ClaimKey()))
 		}
+	}
+	if slices.Sort(namesakes); len(namesakes) > 0 {
+		return ", did you mean " + strings.Join(slices.Compact(namesakes), " or ") + "?"
 	}
 	return didYouMean(name, claims)
 }

@@ -23,7 +23,7 @@ type Init struct {
 // The init systems.
 var (
 	// None is a container without an init system: the first process only reaps.
-	None = Init{Name: "no init system", command: []string{"sh", "-c", "trap : CHLD; while :; do sleep 1000 & wait; done"}, booted: ":", program: "sh"}
+	None = Init{Name: "no init system", command: []string{"sh", "-c", "trap : CHLD; while :; do sleep 1000 & wait; done"}, booted: "[ ! -e /run/old ]", program: "sh"}
 
 	// Systemd has none of the machine's units, so that it changes nothing outside of the container.
 	Systemd = Init{

@@ -136,7 +136,7 @@ func TestTrash(t *testing.T) {
 			k.apply(diaryApp(ns, "local"))
 			k.awaitDiary(ns, 1)
 			k.says("PVC "+ns+"/data has a new volume", "status", "-o", "json")
-			k.refuses("did you mean "+ns+"/data?", "volume", "undelete", "data")
+			k.refuses(" "+ns+"/data", "volume", "undelete", "data") // suggested, among those of the other cases
 			k.refuses("PVC "+ns+"/data exists, so nothing was changed", "volume", "undelete", ns+"/data")
 			k.Skiff("volume", "undelete", ns+"/data", "--replace")
 			k.awaitDiary(ns, 2)

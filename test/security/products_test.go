@@ -302,5 +302,5 @@ func (m *multiplier) manyObjects(t *testing.T) {
 		t.Fatalf("got %v, want the namespace to be full", err)
 	}
 	succeeds(t)(nil, m.client.CoreV1().Pods("mallory").DeleteCollection(t.Context(), metav1.DeleteOptions{}, metav1.ListOptions{}))
-	succeeds(t)(nil, m.post(t, "pods", pod))
+	eventually(t, "the namespace is counted again, which is rate-limited", func() error { return m.post(t, "pods", pod) })
 }

@@ -130,11 +130,12 @@ func TestNeighbours(t *testing.T) {
 // reaches checks whether one host can reach another.
 func reaches(t *testing.T, from, to *host.Host, want bool) {
 	t.Helper()
-	patience := "-W5"
-	if !want {
-		patience = "-W1"
+	ping := func() host.Result { return from.Run("busybox", "ping", "-c1", "-W1", to.Addr.String()) }
+	r := ping()
+	for i := 0; want && r.Code != 0 && i < 4; i++ { // a bridge can take a second to use a new port
+		r = ping()
 	}
-	if r := from.Run("busybox", "ping", "-c1", patience, to.Addr.String()); (r.Code == 0) != want {
+	if (r.Code == 0) != want {
 		t.Errorf("ping from %s to %s: code %d, %s%s", from.Addr, to.Addr, r.Code, r.Stdout, r.Stderr)
 	}
 }
