@@ -49,7 +49,10 @@ func TestSoak(t *testing.T) {
 
 	s.churn(t, 1, 1+pods/podsPerTenant)
 	t.Logf("at the end of the load: %v", holdings(t, h))
-	h.Skiff("volume", "purge", "--all", "--yes")
+	// Thousands of volumes take longer than other commands may.
+	if r := h.Finish(h.Command(t.Context(), "skiff", "volume", "purge", "--all", "--yes")); r.Code != 0 {
+		t.Errorf("purge: %s", r.Stderr)
+	}
 	time.Sleep(5 * time.Minute)
 	after := holdings(t, h)
 	t.Logf("new in the network namespace: %q", h.State().Minus(network))
