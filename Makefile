@@ -120,6 +120,10 @@ test-boxes: root dist ## run small emulated machines through reboots, power cuts
 soak: build ## create and delete COUNT=20000 pods, and check that the server holds no more than before; needs root, takes an hour
 	SKIFF_SOAK=$(or $(COUNT),20000) go test ./test/e2e -count=1 -run TestSoak -v -timeout 6h
 
+.PHONY: test-volumes
+test-volumes: build ## fail volumes over and move them under hangs, kills, partitions and power cuts, and measure the pauses; needs root
+	SKIFF_VOLUMES=1 go test ./test/e2e -count=1 -run 'TestVolume(Failover|MoveInterrupted)' -v -timeout 30m
+
 .PHONY: test-kill
 test-kill: build ## kill an agent, a server and the helpers of their containers 24 times while pods are created and deleted; needs root
 	SKIFF_KILL_ROUNDS=24 go test ./test/e2e -count=1 -run 'TestKilled(Helpers)?$$' -v -timeout 30m
@@ -224,6 +228,11 @@ bench: build ## benchmark the store, API server, proxy, startup and pods on this
 	go test -run XXX -bench . ./store/cluster ./server/api ./proxy/nft
 	go test -run XXX -bench Ready -benchtime 20x ./test/bench
 	go test -run XXX -bench 'PodDelete|Deployment' -benchtime 5x ./test/bench
+
+.PHONY: bench-backup
+bench-backup: ## compare backups and restores of volumes with the restic in PATH; needs GNU time and 20 GB, takes 15 minutes
+	go build -o bin/skiff-backup ./internal/programs/backup
+	go test -run XXX -bench 'BesideRestic/($(PART))' -benchtime 1x -timeout 60m ./internal/programs/backup
 
 .PHONY: bench-raftlog
 bench-raftlog: ## compare the Raft log with raft-boltdb and raft-wal, for docs/internals/adr/0025; takes 10 minutes

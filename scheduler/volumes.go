@@ -5,9 +5,12 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 
 	"skiff/internal/kube/informers"
+	"skiff/internal/kube/volumes"
+	"skiff/internal/protocol/volumedata"
 	"skiff/scheduler/framework"
 )
 
@@ -51,6 +54,7 @@ func watchFor[T any](s *Scheduler, informer cache.SharedIndexInformer, action fr
 		if action&(framework.ClaimChanged|framework.VolumeChanged) != 0 {
 			s.framework.Observe(ev)
 		}
+		s.hurryUsers(old, now)
 		if _, detached := old.(*storagev1.VolumeAttachment); now != nil || detached {
 			s.queue.MoveOnEvent(ev)
 		}
@@ -69,4 +73,15 @@ func watchFor[T any](s *Scheduler, informer cache.SharedIndexInformer, action fr
 		return
 	}
 	s.volumes.remove = append(s.volumes.remove, func() { _ = informer.RemoveEventHandler(handler) })
+}
+
+// hurryUsers keeps the backoff from adding to the downtime of pods whose volume has just arrived on a node.
+func (s *Scheduler) hurryUsers(old, now any) {
+	was, _ := old.(*corev1.PersistentVolume)
+	v, _ := now.(*corev1.PersistentVolume)
+	if was == nil || v == nil || v.Spec.ClaimRef == nil || was.Annotations[volumedata.AnnotationUnavailable] == "" || v.Annotations[volumedata.AnnotationUnavailable] != "" {
+		return
+	}
+	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: v.Spec.ClaimRef.Namespace, Name: v.Spec.ClaimRef.Name}}
+	s.queue.Hurry(func(p *corev1.Pod) bool { return volumes.Uses(p, claim) })
 }

@@ -34,6 +34,7 @@ import (
 	"skiff/server/auth/authz"
 	authznode "skiff/server/auth/authz/node"
 	"skiff/server/backup"
+	"skiff/server/backup/nsrestore"
 	"skiff/server/cluster/carotation"
 	"skiff/server/cluster/imagerelay"
 	"skiff/server/cluster/join"
@@ -185,7 +186,7 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		clusterinfo.LeavePath: adminapi.Handler(cp.guard.NodeKeys.Leave),
 
 		membership.Path:            members,
-		volumeadmin.Path:           &volumeadmin.Server{Client: cp.admin, Nodes: volumeapi.Client{Nodes: cp.nodes}},
+		volumeadmin.Path:           cp.volumeAdmin(),
 		manifests.Path:             cp.files,
 		manifests.StaticPath:       cp.files,
 		backup.Path:                cp.backup,
@@ -194,6 +195,13 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		carotation.ReplacePath:     cp.guard.Rotation,
 		encryption.Path:            cp.state.Keys.Handler(func(r schema.GroupResource) bool { _, ok := cp.objects(r); return ok }),
 		encryption.RecoveryKeyPath: http.HandlerFunc(cp.state.Keys.ServeRecoveryKey),
+	}
+}
+
+func (cp *controlPlane) volumeAdmin() *volumeadmin.Server {
+	return &volumeadmin.Server{
+		Client: cp.admin, Dynamic: cp.custom, Nodes: volumeapi.Client{Nodes: cp.nodes}, Repositories: cp.repositories,
+		Archives: nsrestore.Reader{Keys: cp.state.Keys, Registry: func() *registry.Registry { return cp.api.Registry() }},
 	}
 }
 

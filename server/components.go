@@ -45,6 +45,7 @@ func (cp *controlPlane) components() component.List {
 		{Name: "identity-providers", Needs: apiClient, Run: component.Loop(cp.external.Run)},
 		{Name: "second-ip-family", Needs: apiClient, Off: !s.AddsFamily, Run: cp.ranges.ConfirmFamily},
 		{Name: "backups", Needs: apiClient, Off: cp.backups == nil, Run: cp.backups.Run},
+		{Name: "backup-target", Needs: apiClient, Run: component.Loop(cp.backup.PublishTarget)},
 		{Name: "node-keys", Needs: apiClient, Run: component.Loop(cp.guard.NodeKeys.Informer.RunWithContext)},
 		{Name: "replaced-agents", Needs: apiClient, Run: cp.disconnectReplacedAgents},
 		{Name: "dns-config", Needs: apiClient, Off: cp.dnsConfig == nil, Run: component.Loop(cp.watchDNSConfig)},

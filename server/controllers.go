@@ -55,6 +55,7 @@ func (l *leader) makeControllers(context.Context) error {
 	l.usage = l.crds.NewUsage(l.state.Store)
 	l.controllers, err = controllers.All(controllers.Deps{
 		LocalVolumes: localVolumes, CustomResources: l.usage, Dynamic: custom, Definitions: l.crds, StandardDefinitions: cfg.StandardDefinitions(),
+		Repositories: l.repositories, VolumeSnapshots: !cfg.Disabled.VolumeSnapshots,
 		OptionalAPIs: cfg.Enable, Ingress: cfg.Ingress, DisableIngress: cfg.Disabled.Ingress,
 		Client: clientset, Metadata: meta, Informers: l.informers, StartInformers: l.startInformers, Events: l.events, Clock: clock.RealClock{}, Logger: slog.Default(),
 		Helm: l.helm(), HasOwnHelmDefinition: l.hasOwnHelmDefinition,

@@ -27,6 +27,7 @@ import (
 	"skiff/server/auth/authn"
 	"skiff/server/auth/credentials"
 	"skiff/server/backup"
+	"skiff/server/backup/volumerepo"
 	"skiff/server/cluster/membership"
 	"skiff/server/cluster/networkpolicyfeed"
 	"skiff/server/cluster/nodeconn"
@@ -93,7 +94,8 @@ type controlPlane struct {
 	members *membership.Nodes
 	backup  *backup.Server
 	// backups makes scheduled backups, nil if there are none.
-	backups *backup.Scheduler
+	backups      *backup.Scheduler
+	repositories *volumerepo.Service
 
 	controllerMetrics *reconcile.Metrics
 	// schedulerMetrics are the scheduler's metrics while this server runs one.

@@ -80,8 +80,7 @@ func (l *leader) helm() helm.Helm {
 		API: l.api, BoxMemory: memory.Total(),
 		Kubectl: func() (string, error) {
 			memory.ReleaseAfterWork()
-			dir, err := programs.Stage(filepath.Join(l.cfg.DataDir, "bin"), programs.Kubectl)
-			return filepath.Join(dir, programs.Kubectl), err
+			return programs.OnDemand(l.cfg.DataDir, programs.Kubectl)()
 		},
 		Static: l.files,
 	}

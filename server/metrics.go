@@ -8,12 +8,14 @@ import (
 
 	"skiff/internal/kube/apiclient"
 	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/volumebackup"
 )
 
 // registerMetrics registers the metrics of all components at the API server's /metrics.
 // docs/operations/metrics.md lists them.
 func (cp *controlPlane) registerMetrics() error {
 	list := []prometheus.Collector{cp.state.Store, cp.tunnels, cp.webhooks, cp.policies, cp.aggregator, cp.users.Metrics(), &cp.schedulerMetrics}
+	list = append(list, volumebackup.Metrics{Volumes: cp.informers.PersistentVolumes().Lister()})
 	if cp.backups != nil {
 		list = append(list, cp.backups)
 	}

@@ -17,8 +17,11 @@ import (
 	"skiff/internal/kube/identity"
 	"skiff/internal/kube/informers"
 	"skiff/internal/pki"
+	"skiff/internal/programs"
 	"skiff/internal/protocol/clusterinfo"
+	"skiff/internal/protocol/volumedata"
 	"skiff/server/backup"
+	"skiff/server/backup/volumerepo"
 	"skiff/server/cluster/join"
 	"skiff/server/cluster/membership"
 	"skiff/server/cluster/nodeconn"
@@ -45,7 +48,9 @@ func (cp *controlPlane) makeCluster() (err error) {
 	cp.backup = &backup.Server{
 		Node: cp.cfg.NodeName, DataDir: cp.cfg.DataDir, Address: cp.state.Addresses.HostPort, ConfigFile: cp.cfg.ConfigFile, Options: cp.cfg.Backup,
 		PKI: cp.state.PKI, Store: cp.state.Store, Common: func() any { return cp.common() }, Check: cp.guard.Rotation.CheckNotReplacing,
+		Records: cp.state.Keys.Store(), IsServer: cp.state.Store.IsServer, Nodes: volumedata.Client{Nodes: cp.nodes},
 	}
+	cp.repositories = &volumerepo.Service{Server: cp.backup, Program: programs.OnDemand(cp.cfg.DataDir, programs.Backup), Quotas: cp.informers.ResourceQuotas().Lister()}
 	if cp.backups, err = cp.backup.Scheduler(); err != nil {
 		return err
 	}

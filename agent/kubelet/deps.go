@@ -14,6 +14,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
+	"skiff/agent/kubelet/datamover"
 	"skiff/agent/kubelet/objects"
 	"skiff/agent/kubelet/pod"
 	"skiff/agent/kubelet/volume"
@@ -65,6 +66,11 @@ type Deps struct {
 
 	// ImageFallback is image.Config.Fallback.
 	ImageFallback func() bool
+	// ImportedImages are backed up with the volumes. It may be nil.
+	ImportedImages datamover.Images
+	// BackupProgram and FenceProgram return the paths of skiff-backup and volume-fence, and PermitDir is the latter's directory.
+	BackupProgram, FenceProgram func() (string, error)
+	PermitDir                   string
 	// Recorder records events. If it is nil, events are written with Client.
 	Recorder record.EventRecorder
 

@@ -20,9 +20,11 @@ import (
 	"skiff/agent/kubelet/budget"
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/container"
+	"skiff/agent/kubelet/datamover"
 	"skiff/agent/kubelet/device"
 	"skiff/agent/kubelet/dra"
 	"skiff/agent/kubelet/eviction"
+	"skiff/agent/kubelet/fence"
 	"skiff/agent/kubelet/image"
 	"skiff/agent/kubelet/localvolume"
 	"skiff/agent/kubelet/logs"
@@ -77,6 +79,8 @@ type Kubelet struct {
 	certificates *podcertificate.Manager
 	volumes      *volume.Manager
 	localVolumes *localvolume.Manager
+	dataMover    *datamover.Server
+	fence        *fence.Manager
 	pods         *pod.Manager
 	// resourceManager is nil if the node has none of its policies.
 	resourceManager *resourcemanager.Manager
@@ -203,7 +207,7 @@ func (k *Kubelet) Run(ctx context.Context) error {
 	defer k.cfg.Options.Shutdown.Attach(k)()
 	for _, run := range []func(context.Context) error{
 		k.pods.Run, k.nodeStatus.run, k.nodeLease.run, k.watchPods, k.resyncOnRecovery, k.rotator.Run, k.runPlugins, k.runDevices, k.eviction.Run, k.imageCollector.Run,
-		k.localVolumes.Run, k.guardMemory,
+		k.localVolumes.Run, k.fence.Run, k.guardMemory,
 	} {
 		g.Go(func() error { return ignoreCanceled(ctx, run(ctx)) })
 	}
@@ -260,10 +264,12 @@ func (k *Kubelet) makeManagers() {
 			k.events.node(corev1.EventTypeWarning, reason, message)
 		},
 	})
+	k.makeDataMover()
 	k.volumes = volume.New(volume.Config{
 		PodsDir: k.podsDir(), Objects: k.objects, Tokens: tokens, Claims: claims, HostPath: k.rootDir.Locate,
 		Mounter: volume.HostMounter{}, Node: node, Log: k.log, TrustBundles: k.trustBundles, PodCertificates: k.certificates,
 		Drivers: []volume.Driver{nfs.New(), k.iscsi, k.csi}, NodeLabels: k.node.labels, LocalVolume: k.localVolumes.Locate, CheckLocalVolume: k.localVolumes.CheckHeld,
+		AdmitLocalVolume: k.fence.Admit, Use: k.useVolume,
 	})
 	k.rotator = logs.NewRotator(logs.RotatorConfig{
 		MaxSize: k.cfg.Options.LogMaxSize, MaxFiles: k.cfg.Options.LogMaxFiles, Runtime: k.deps.Runtime, Log: k.log,
@@ -276,7 +282,8 @@ func (k *Kubelet) makeManagers() {
 		RuntimeClasses: classes, Objects: k.objects, Cgroups: k.cgroups, Devices: k.devices, Events: recorder, GetNode: k.node.get,
 		AllowedUnsafeSysctls: k.cfg.Options.AllowedUnsafeSysctls, ReservedPorts: k.cfg.ReservedPorts,
 		Features: k.runtime.features, NetworkReady: k.runtime.networkReady, Started: k.rotator.Started, SandboxDir: k.deps.SandboxDir, Log: k.log,
-		Claims: k.claims, CanStart: canStart, Resumed: k.deps.Resumed,
+		Claims: k.claims, CanStart: canStart, Resumed: k.deps.Resumed, WasFrozen: k.dataMover.WasFrozen,
+		Fenced:   func(uid types.UID) error { return k.fence.Check(uid, "") },
 		Pressure: func(p *corev1.Pod) string { return k.eviction.Admit(p) },
 	}))
 	k.nodeStatus.recovered = k.pods.ServerRecovered

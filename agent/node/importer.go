@@ -56,3 +56,19 @@ func (i importer) RemoveImages(ctx context.Context, r images.RemoveRequest) (ima
 	}
 	return i.Daemon.RemoveImages(ctx, r, pods)
 }
+
+// Imported implements datamover.Images.
+func (i importer) Imported(ctx context.Context) (map[string]string, error) {
+	return i.agent.ImportedImages(ctx)
+}
+
+// Export implements datamover.Images.
+func (i importer) Export(ctx context.Context, w io.Writer, names []string) error {
+	return i.ExportImages(ctx, w, images.ExportRequest{Names: names})
+}
+
+// Import implements datamover.Images.
+func (i importer) Import(ctx context.Context, r io.Reader) error {
+	_, err := i.ImportImages(ctx, r, nil)
+	return err
+}

@@ -31,6 +31,7 @@ import (
 	"skiff/internal/kube/apiclient"
 	"skiff/internal/kube/defaults"
 	"skiff/internal/kube/informers"
+	"skiff/internal/programs"
 	"skiff/proxy"
 	"skiff/proxy/ingress"
 	"skiff/proxy/netpol"
@@ -185,8 +186,11 @@ func (n *Node) newKubelet(rt *Runtime, imagesChanged <-chan struct{}, onReady fu
 		n.cfg.Logger.Warn("the kernel does not support seccomp, containers run without seccomp profiles")
 		cfg.Options.SeccompDefault = false
 	}
+	deps.BackupProgram, deps.FenceProgram = programs.OnDemand(n.cfg.DataDir, programs.Backup), programs.OnDemand(n.cfg.DataDir, programs.Fence)
+	deps.PermitDir = filepath.Join(in.RunDir(), "permits")
+	imported := &importer{Daemon: rt.daemon}
 	if rt.daemon != nil {
-		deps.ImagesChanged = imagesChanged
+		deps.ImagesChanged, deps.ImportedImages = imagesChanged, imported
 		deps.SharedImages = rt.daemon.SharedImages()
 		deps.SandboxDir = containerd.LayoutFor(n.cfg.DataDir).SandboxDir
 		deps.SandboxImage = rt.daemon.SandboxImage()
@@ -200,6 +204,7 @@ func (n *Node) newKubelet(rt *Runtime, imagesChanged <-chan struct{}, onReady fu
 	cfg.NodeIPs, cfg.LeaseDuration = n.ips, n.lease
 	var err error
 	n.kubelet, err = kubelet.New(cfg, deps)
+	imported.agent = n.kubelet
 	return n.kubelet, err
 }
 

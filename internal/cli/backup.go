@@ -21,17 +21,19 @@ import (
 
 	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/datadir"
+	"skiff/internal/files/objectstore"
 	"skiff/internal/host/mounts"
 	"skiff/internal/pki"
 	"skiff/internal/printable"
 	"skiff/server/backup"
+	"skiff/server/backup/volumerepo"
 )
 
 func backupCommand() *cli.Command {
 	opening := append([]cli.Flag{configFlag(), dataDirFlag(), passphraseFlag("file with the backup's passphrase (default: the one in data-dir, or a prompt)")}, backupFlags()[1:]...)
 	subcommands := []*cli.Command{
 		{
-			Name: "save", Usage: "make a backup now", UsageText: "skiff backup save FILE|-",
+			Name: "save", Usage: "make a backup of the cluster now, without volumes", UsageText: "skiff backup save FILE|-",
 			Flags: append(adminFlags(), passphraseFlag("file with the passphrase for encryption (default: that of the regular backups)")), Action: saveBackup,
 		},
 		{
@@ -43,12 +45,25 @@ func backupCommand() *cli.Command {
 			Flags: opening, Action: verifyBackup,
 		},
 		{
-			Name: "restore", Usage: "restore a backup to this box", UsageText: "skiff backup restore FILE|s3://BUCKET/FILE|DATA-DIR/replaced/TIME",
+			Name: "restore", Usage: "restore the cluster to this box, or one namespace into the running cluster",
+			UsageText: "skiff backup restore FILE|DIRECTORY|s3://BUCKET/PATH|DATA-DIR/replaced/TIME\nskiff backup restore --namespace NAME [--as NEW] [--at TIME] [FILE]",
 			Description: `The cluster gets the objects, tokens and certificates of the backup, with this box as its only server.
-Volumes, images and your files stay as they are. The backup is verified first. Then the server or agent on
+Volumes, images and your files stay as they are; those that are missing come back from their backups. A directory
+stands for the newest backup in it. The backup is verified first. Then the server or agent on
 this box is stopped, and its state is moved to DATA-DIR/replaced/TIME; restore that to go back. An installed
-service is started again. Other servers come back with ` + "`skiff rejoin server`.",
-			Flags: append(slices.Clone(opening), noStartFlag()), Action: restoreBackup,
+service is started again. Other servers come back with ` + "`skiff rejoin server`." + `
+
+With --namespace, nothing is stopped: the objects that it lacks are created, and its PVCs with their data.`,
+			Flags: append(slices.Clone(opening), noStartFlag(),
+				&cli.StringFlag{Name: "namespace", Aliases: []string{"n"}, Usage: "only restore this namespace"},
+				&cli.StringFlag{Name: "as", Usage: "restore it under this name"}, atFlag(), &cli.StringFlag{Name: "node", Usage: "node for its volumes"},
+				toggle("replace", "also restore the data of its PVCs that exist; what they have goes to the trash"),
+			),
+			Action: restoreBackup,
+		},
+		{
+			Name: "images", Usage: "write the imported images that a node has had to standard output", UsageText: "skiff backup images NODE > FILE",
+			Flags: adminFlags(), Action: exportBackupImages,
 		},
 		{
 			Name: "passphrase", Usage: "print the passphrase of the cluster's backups; store it elsewhere", UsageText: "skiff backup passphrase",
@@ -57,7 +72,7 @@ service is started again. Other servers come back with ` + "`skiff rejoin server
 	}
 	return &cli.Command{
 		Name: "backup", Usage: "make, list, verify and restore backups",
-		UsageText:   "skiff backup save FILE\nskiff backup list\nskiff backup verify FILE\nskiff backup restore FILE\nskiff backup passphrase",
+		UsageText:   "skiff backup save FILE\nskiff backup list\nskiff backup verify FILE\nskiff backup restore FILE\nskiff backup restore --namespace NAME\nskiff backup images NODE\nskiff backup passphrase",
 		Subcommands: subcommands, Action: unknownSubcommand("backup", subcommands),
 	}
 }
@@ -146,6 +161,9 @@ func listBackups(c *cli.Context) error {
 	if to == "" {
 		to = backup.DefaultDir(dir)
 	}
+	if _, ok := backup.OnNode(to); ok {
+		return listBackupsOnNode(c)
+	}
 	place, err := backup.NewStorage(to, bucketAccess(c))
 	if err != nil {
 		return usagef("backup-to: %w", err)
@@ -157,7 +175,24 @@ func listBackups(c *cli.Context) error {
 	return writeBackups(c.App.Writer, place, list, time.Now())
 }
 
-func writeBackups(w io.Writer, place backup.Storage, list []backup.ArchiveInfo, now time.Time) error {
+// listBackupsOnNode asks the server, which can reach the node.
+func listBackupsOnNode(c *cli.Context) error {
+	d, err := newDataClient(c, "backup")
+	if err != nil {
+		return err
+	}
+	var summary backup.Summary
+	if err := d.send(d.client.Discovery().RESTClient().Get().AbsPath(backup.Path), &summary); err != nil {
+		return err
+	}
+	var list []backup.ArchiveInfo
+	for _, b := range summary.Backups {
+		list = append(list, backup.ArchiveInfo{File: objectstore.File{Name: printable.Text(b.Name), Size: b.Size}, Origin: backup.Origin{Node: printable.Text(b.Node)}, Time: b.Time, Revision: b.Revision})
+	}
+	return writeBackups(c.App.Writer, objectstore.Client{Location: strings.TrimSuffix(summary.Location, "/") + "/"}, list, time.Now())
+}
+
+func writeBackups(w io.Writer, place objectstore.Store, list []backup.ArchiveInfo, now time.Time) error {
 	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "SERVER\tAGE\tSIZE\tREVISION\tFILE")
 	for _, b := range list {
@@ -204,18 +239,54 @@ func openingPassphrases(c *cli.Context, dir string) ([]string, error) {
 	return append([]string{passphrase}, kept...), err
 }
 
-// openBackup opens the archive named on the command line.
-func openBackup(c *cli.Context, dir string) (_ *backup.Archive, close func() error, err error) {
+// locateArchive returns the archive that the command line names: a file, or the newest in a directory or below a prefix.
+func locateArchive(c *cli.Context) (place objectstore.Store, file string, err error) {
 	name, err := oneFile(c)
 	if err != nil {
-		return nil, nil, err
+		return nil, "", err
+	}
+	if place, err = backup.NewStorage(name, bucketAccess(c)); err != nil {
+		return nil, "", usagef("%s: %w", name, err)
+	}
+	list, _ := backup.List(c.Context, place) // then it is a file, or opening it tells why not
+	if slices.ContainsFunc(list, func(a backup.ArchiveInfo) bool { return a.Cluster != list[0].Cluster }) {
+		return nil, "", fmt.Errorf("%s has the backups of several clusters: name a file, see `skiff backup list --backup-to %[1]s`", name)
+	}
+	if len(list) > 0 {
+		return place, list[len(list)-1].Name, nil
 	}
 	at, file := backup.Split(name)
-	place, err := backup.NewStorage(at, bucketAccess(c))
+	place, err = backup.NewStorage(at, bucketAccess(c))
+	return place, file, err
+}
+
+// openArchiveFile opens that archive. withData is its directory, if that has backups of volumes or images as well.
+func openArchiveFile(c *cli.Context) (_ io.ReadCloser, withData string, err error) {
+	place, file, err := locateArchive(c)
 	if err != nil {
-		return nil, nil, usagef("%s: %w", name, err)
+		return nil, "", err
 	}
-	r, err := place.Open(c.Context, file)
+	if d, local := place.(objectstore.Directory); local {
+		for _, kind := range []string{volumerepo.Volumes, volumerepo.Images} {
+			if found, _ := fs.Glob(os.DirFS(d.Path), kind+"*/snapshots"); len(found) > 0 {
+				withData, _ = filepath.Abs(d.Path)
+			}
+		}
+	}
+	r, err := place.Open(c.Context, file, 0, 0)
+	return r, withData, err
+}
+
+// openedBackup is an archive with its file.
+type openedBackup struct {
+	io.Closer
+	withData string
+}
+
+// openBackup opens the archive named on the command line.
+func openBackup(c *cli.Context, dir string) (*backup.Archive, *openedBackup, error) {
+	name := c.Args().First()
+	r, withData, err := openArchiveFile(c)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -235,7 +306,7 @@ func openBackup(c *cli.Context, dir string) (_ *backup.Archive, close func() err
 			"so other servers would continue as a separate cluster: stop them first, and run `skiff rejoin` on each box afterwards. "+
 			"If the keys were stolen, run `skiff certificate replace-all` again when all have rejoined")
 	}
-	return archive, r.Close, nil
+	return archive, &openedBackup{r, withData}, nil
 }
 
 // askPassphrase reads the passphrase from the terminal, without echo.
@@ -254,12 +325,12 @@ func verifyBackup(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	a, end, err := openBackup(c, dir)
+	a, file, err := openBackup(c, dir)
 	if err != nil {
 		return fmt.Errorf("backup verify: %w", err)
 	}
 	state, err := a.Verify()
-	if err = errors.Join(err, end()); err != nil {
+	if err = errors.Join(err, file.Close()); err != nil {
 		return fmt.Errorf("backup verify: the backup is damaged: %w", err)
 	}
 	h := a.Header

@@ -7,6 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"skiff/internal/cli/install"
+	"skiff/internal/protocol/volumedata"
 	"skiff/proxy/overlay"
 	"skiff/server/auth/audit"
 	"skiff/server/config"
@@ -160,7 +161,7 @@ func controlPlaneFlags() []cli.Flag {
 // backupFlags returns the flags for where backups are stored.
 func backupFlags() []cli.Flag {
 	return []cli.Flag{
-		stringFlag(flagBackupTo, "", "where to store backups: a directory, or s3://BUCKET/PREFIX (default: backups in data-dir)"),
+		stringFlag(flagBackupTo, "", "where to store backups, with the data of volumes: a directory, s3://BUCKET/PREFIX or node://NAME[/DIRECTORY] (default: backups in data-dir, without volumes)"),
 		stringFlag("backup-s3-endpoint", "", "URL of the S3 server, https://HOST:PORT (default: AWS)"),
 		stringFlag("backup-s3-region", "", "region of the bucket (default: AWS_REGION, or us-east-1)"),
 		stringFlag("backup-s3-access-key", "", "access key for the bucket (default: AWS_ACCESS_KEY_ID)"),
@@ -173,6 +174,9 @@ func regularBackupFlags() []cli.Flag {
 	return []cli.Flag{
 		stringFlag("backup-interval", "12h", "time between backups, 0 for none"),
 		stringFlag("backup-keep", "5", "how many backups of this server to keep"),
+		stringFlag("volume-backup-interval", "1h", "time between backups of a volume, 0 for none"),
+		stringFlag("volume-backup-keep", volumedata.DefaultRetention, "which backups of a volume to keep"),
+		stringFlag("volume-backup-bandwidth", "20Mi", "bytes per second that a regular backup of a volume reads and sends, 0 for no limit"),
 		passphraseFlag("file with the passphrase for backups (default: one derived from the cluster's keys)"),
 	}
 }

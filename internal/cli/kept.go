@@ -55,6 +55,9 @@ func (k kept) list() (lines []string) {
 		}
 		lines = append(lines, line)
 	}
+	for _, dir := range localvolume.StoredCopies(k.dir) {
+		lines = append(lines, "standby or snapshots of a volume: "+dir)
+	}
 	if k.volumesErr != nil {
 		lines = append(lines, fmt.Sprintf("volumes that cannot be listed: %v", k.volumesErr))
 	}
@@ -66,6 +69,9 @@ func (k kept) list() (lines []string) {
 	for _, name := range k.saved {
 		switch folder, _, _ := strings.Cut(name, "/"); folder {
 		case datadir.BackupsDir:
+			if kind := filepath.Base(filepath.Dir(name)); kind != folder {
+				lines = append(lines, "backups of "+kind+", perhaps of another node: "+k.dir+"/"+name)
+			}
 		case datadir.PassphrasesDir:
 			lines = append(lines, "passphrase of the backups, which contain the cluster's keys: "+k.dir+"/"+name)
 		default:

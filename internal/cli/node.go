@@ -98,6 +98,9 @@ func removeServer(c *cli.Context) error {
 		return err
 	}
 	name := c.Args().First()
+	if err := warnOfVolumes(c, client, name); err != nil {
+		return err
+	}
 	answer, err := ask(c.Context, client.Discovery().RESTClient().Delete().AbsPath(membership.Path, name))
 	if err != nil {
 		return apiError("node remove", err)

@@ -199,7 +199,7 @@ func (p *parser) tls() tlsconfig.Options {
 func (p *parser) backup() backup.Options {
 	return backup.Options{
 		To: p.String(flagBackupTo), S3: bucketAccess(p.Context), Interval: p.pause("backup-interval"), Keep: p.number("backup-keep"),
-		PassphraseFile: p.String("backup-passphrase-file"),
+		PassphraseFile: p.String("backup-passphrase-file"), Volumes: p.volumeBackups(),
 	}
 }
 

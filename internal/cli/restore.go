@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 
 	"skiff/agent/kubelet/localvolume"
 	"skiff/internal/files/datadir"
+	"skiff/internal/files/objectstore"
 	"skiff/internal/host/hostnet"
 	"skiff/internal/pki"
 	"skiff/server/backup"
@@ -28,6 +30,8 @@ type restore struct {
 	contents backup.Contents
 	// source is the argument of the command, and node the name that the box has afterwards.
 	source, node string
+	// withData is the directory of the source, if it has backups of volumes.
+	withData string
 	// inEtcd is set if the configuration has an etcd, which may have a cluster.
 	inEtcd bool
 	// volumes are the names of the PersistentVolumes in the backup, nil if they are not known.
@@ -42,6 +46,12 @@ type restore struct {
 }
 
 func restoreBackup(c *cli.Context) error {
+	if c.IsSet("namespace") {
+		return restoreNamespace(c)
+	}
+	if slices.ContainsFunc([]string{"as", "at", "node", "replace"}, c.IsSet) {
+		return usagef("--as, --at, --node and --replace need --namespace; without it, the whole cluster would be restored")
+	}
 	if err := requireRoot("skiff backup restore"); err != nil {
 		return err
 	}
@@ -73,17 +83,18 @@ func (r *restore) run(c *cli.Context, dir string) (err error) {
 	if err := datadir.Settle(dir); err != nil {
 		return err
 	}
-	if s, statErr := os.Stat(r.source); statErr == nil && s.IsDir() && c.NArg() == 1 {
+	archives, _ := backup.List(c.Context, objectstore.Directory{Path: r.source})
+	if s, statErr := os.Stat(r.source); statErr == nil && s.IsDir() && c.NArg() == 1 && len(archives) == 0 {
 		if r.contents, err = backup.Replaced(r.source); err != nil {
 			return err
 		}
 	} else {
-		a, end, err := openBackup(c, dir)
+		a, file, err := openBackup(c, dir)
 		if err != nil {
 			return err
 		}
-		defer end()
-		r.contents = a.Contents()
+		defer file.Close()
+		r.contents, r.withData = a.Contents(), file.withData
 	}
 	if err := claimNew(dir); err != nil {
 		return err
@@ -125,6 +136,7 @@ func (r *restore) replace(c *cli.Context) (err error) {
 	}
 	return r.commit(func(m *datadir.Marker) {
 		m.Role, m.Authority, m.Node = datadir.Server, r.contents.Header.Authority, r.node
+		m.RestoredFrom = cmp.Or(r.withData, m.RestoredFrom)
 	}, r.restoreFiles)
 }
 
@@ -221,6 +233,9 @@ func (r *restore) steps() (steps []string) {
 	if r.config.invalid != nil {
 		steps = append(steps, fmt.Sprintf("Correct %s: %v", r.configFile, r.config.invalid))
 	}
+	if settings, _ := readConfig(r.configFile); settings["node-name"] != nil && fmt.Sprint(settings["node-name"]) != r.node {
+		steps = append(steps, fmt.Sprintf("Set node-name to %s in %s", r.node, r.configFile))
+	}
 	if len(r.config.missing) > 0 {
 		steps = append(steps, fmt.Sprintf("Create what %s refers to, or change it: %s", r.configFile, strings.Join(r.config.missing, ", ")))
 	}
@@ -233,9 +248,12 @@ func (r *restore) steps() (steps []string) {
 	if r.service == nil {
 		steps = append(steps, "Start the server: skiff install, or skiff server (with --datastore-endpoint to keep the state in etcd)")
 	}
-	if r.aside == "" {
-		steps = append(steps, "Import the images that no registry has, because backups contain none: skiff images import FILE",
-			"Backups contain no volume data. Copy back only the volumes that this box lacks, to "+filepath.Join(r.dir, "volumes")+" or to where they were; those that are here may be newer")
+	if r.withData != "" || strings.HasPrefix(r.source, "s3://") {
+		steps = append(steps, "Check that "+r.configFile+" has backup-to: it may have been set on another server",
+			"Nodes get the volumes and imported images that they lack from their backups. For those of nodes that do not come back: skiff volume restore --all-lost, and skiff backup images NODE")
+	} else if r.aside == "" {
+		steps = append(steps, "This file has no volume data and no images. If the cluster had backup-to, set that, and they come back. Otherwise, run skiff images import FILE, and copy back only the volumes that this box lacks, to "+
+			filepath.Join(r.dir, "volumes")+" or to where they were; those that are here may be newer")
 	}
 	if at, err := netip.ParseAddrPort(r.contents.Header.Address); err == nil && r.node == r.contents.Header.Node && hostnet.CheckOwn("", at.Addr()) != nil {
 		if now, err := (hostnet.Selector{}).Find(); err == nil {

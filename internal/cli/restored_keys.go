@@ -61,7 +61,7 @@ var restoredKeys = map[string]restoring{
 	"service-account-issuer": keep, "service-account-jwks-uri": keep, "service-account-max-token-expiration": keep,
 	"enable-admission-plugins": keep, "disable-admission-plugins": keep, "pod-security": keep, "encryption-resources": keep,
 	"backup-s3-endpoint": keep, "backup-s3-region": keep, "backup-s3-access-key": keep, "backup-s3-secret-key": keep,
-	"backup-interval": keep, "backup-keep": keep,
+	"backup-interval": keep, "backup-keep": keep, "volume-backup-interval": keep, "volume-backup-keep": keep, "volume-backup-bandwidth": keep,
 	"audit-log-format": keep, "audit-log-maxsize": keep, "audit-log-maxbackup": keep, "audit-log-maxage": keep, "audit-log-compress": keep,
 	"audit-webhook-batch-buffer-size": keep, "audit-webhook-batch-max-size": keep, "audit-webhook-batch-max-wait": keep, "audit-webhook-initial-backoff": keep,
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -18,13 +17,11 @@ import (
 	"skiff/agent/kubelet/eviction"
 	"skiff/agent/kubelet/localvolume"
 	"skiff/internal/printable"
+	"skiff/internal/protocol/volumedata"
 	"skiff/server/volumeadmin"
 )
 
 func volumeCommand() *cli.Command {
-	toggle := func(name, usage string) cli.Flag {
-		return &cli.BoolFlag{Name: name, Usage: usage, DisableDefaultText: true}
-	}
 	flags := func(own ...cli.Flag) []cli.Flag {
 		return slices.Concat(own, []cli.Flag{
 			&cli.StringFlag{Name: "namespace", Aliases: []string{"n"}, Usage: "only the volumes of this namespace"},
@@ -57,12 +54,13 @@ installation. It is Missing if the cluster knows it, but its data is gone.`,
 			Flags:     flags(toggle("all", "empty the trash"), &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask for confirmation", DisableDefaultText: true}),
 		},
 	}
+	subcommands = slices.Insert(subcommands, 1, volumeDataCommands()...)
 	var usage []string
 	for _, c := range subcommands {
 		usage = append(usage, c.UsageText)
 	}
 	return &cli.Command{
-		Name: "volume", Usage: "list local volumes, and bring deleted ones back from the trash", UsageText: strings.Join(usage, "\n"),
+		Name: "volume", Usage: "list, back up, restore and move local volumes, and bring deleted ones back", UsageText: strings.Join(usage, "\n"),
 		Subcommands: subcommands, Action: unknownSubcommand("volume", subcommands),
 	}
 }
@@ -71,11 +69,8 @@ installation. It is Missing if the cluster knows it, but its data is gone.`,
 func (p *parser) volumes() localvolume.Options {
 	o := localvolume.Options{OtherDirs: p.directories("volume-dir")}
 	keep := p.String("volume-trash")
-	if days, err := strconv.ParseUint(strings.TrimSuffix(keep, "d"), 10, 16); err == nil && strings.HasSuffix(keep, "d") {
-		keep = fmt.Sprintf("%dh", days*24)
-	}
 	var err error
-	if o.KeepDeleted, err = time.ParseDuration(keep); err != nil || o.KeepDeleted < 0 {
+	if o.KeepDeleted, err = volumedata.ParseDuration(keep); err != nil || o.KeepDeleted < 0 {
 		p.badf("volume-trash", "invalid duration %q; use one like 7d or 12h, or 0 for no trash", keep)
 	} else if o.KeepDeleted == 0 {
 		o.KeepDeleted = -1
@@ -205,10 +200,19 @@ func writeVolumes(w io.Writer, list []volumeadmin.Volume, now time.Time) error {
 	if trash {
 		fmt.Fprintln(table, "CLAIM\tVOLUME\tNODE\tSIZE\tCREATED\tDELETED\tERASED IN")
 	} else {
-		fmt.Fprintln(table, "CLAIM\tVOLUME\tNODE\tSTATE\tCREATED\tPATH")
+		fmt.Fprintln(table, "CLAIM\tVOLUME\tNODE\tSTATE\tCREATED\tBACKUP\tSTANDBY\tPATH")
 	}
 	for _, v := range list {
-		row := []string{v.ClaimKey(), v.Name, v.Node, string(v.State), ago(v.Created, now), v.Path}
+		row := []string{v.ClaimKey(), v.Name, v.Node, string(v.State), ago(v.Created, now), "none", "none", v.Path}
+		if t := v.Data.Transfer; t.ID != "" {
+			row[3] = describeTransfer(t)
+		}
+		if b := v.Data.Backup.Latest; !b.Time.IsZero() {
+			row[5] = ago(b.Time, now) + ", " + printable.Bytes(b.Bytes)
+		}
+		if s := v.Data.Standby; !s.Time.IsZero() {
+			row[6] = ago(s.Time, now) + " on " + s.Node
+		}
 		if trash {
 			row = append(row[:3], "unknown", ago(v.Created, now), ago(v.Deleted, now), duration.HumanDuration(max(v.Expires.Sub(now), 0)))
 			if v.Bytes > 0 {

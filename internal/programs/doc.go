@@ -4,6 +4,8 @@
 //	containerd-shim-runc-v2         runs those of other runtimes, and of the clients of containerd's socket
 //	skiff-cni                       the built-in CNI plugin
 //	kubectl                         runs as `skiff kubectl`, and as Helm
+//	skiff-backup                    backs up, restores and copies volumes
+//	volume-fence                    stops the pods of a volume that another node may take over
 //	pause                           the program in the pause image
 //
 // scripts/payload builds them from the versions in go.mod, runc with the patches in runtime/runc, and writes them to

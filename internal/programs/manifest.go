@@ -18,6 +18,8 @@ const (
 	Shim    = "containerd-shim-runc-v2"
 	CNI     = "skiff-cni"
 	Kubectl = "kubectl"
+	Backup  = "skiff-backup"
+	Fence   = "volume-fence"
 	pause   = "pause"
 )
 

@@ -34,6 +34,14 @@ func Stage(binDir string, names ...string) (string, error) {
 	return builtin.stage(binDir, names...)
 }
 
+// OnDemand returns a function that stages an executable in a data directory, and returns its path.
+func OnDemand(dataDir, name string) func() (string, error) {
+	return func() (string, error) {
+		dir, err := Stage(filepath.Join(dataDir, "bin"), name)
+		return filepath.Join(dir, name), err
+	}
+}
+
 func (s *source) stage(binDir string, names ...string) (string, error) {
 	m, err := s.manifest()
 	if err != nil {

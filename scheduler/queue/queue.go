@@ -179,6 +179,19 @@ func (q *Queue) MoveOnEvent(ev framework.ClusterEvent) {
 	}
 }
 
+// Hurry ends the backoff of the selected pods. It is for those whose attempts could not have succeeded, and now can.
+func (q *Queue) Hurry(selected func(*corev1.Pod) bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, it := range q.items {
+		if selected(it.Pod) {
+			if it.Attempts = 0; it.state == backingOff {
+				q.retry(it)
+			}
+		}
+	}
+}
+
 // Pop blocks until a pod is ready and returns it, or returns ctx's error. The pod is in flight
 // until AddUnschedulable or Delete is called for it.
 func (q *Queue) Pop(ctx context.Context) (*framework.QueuedPodInfo, error) {

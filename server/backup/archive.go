@@ -27,11 +27,13 @@ const (
 	chunkSize = 1 << 20
 	// maxFile limits the size of files that are read into memory.
 	maxFile = 16 << 20
-	// workFactor is the logarithm of scrypt's cost. 2^15 takes 32 MiB of memory and a tenth of a
+	// WorkFactor is the logarithm of scrypt's cost. 2^15 takes 32 MiB of memory and a tenth of a
 	// second, which small machines can afford. The default takes 256 MiB.
-	workFactor = 15
-	// randomWorkFactor takes 1 MiB, which even the smallest box can spare while it runs pods.
-	randomWorkFactor = 10
+	WorkFactor = 15
+	// RandomWorkFactor takes 1 MiB, which even the smallest box can spare while it runs pods.
+	RandomWorkFactor = 10
+	// maxWorkFactor is age's own limit.
+	maxWorkFactor = 22
 )
 
 // Header describes where and when an archive was made.
@@ -69,9 +71,9 @@ func Write(w io.Writer, passphrase string, c Contents) error {
 	if err != nil {
 		return err
 	}
-	to.SetWorkFactor(workFactor)
+	to.SetWorkFactor(WorkFactor)
 	if c.RandomPassphrase {
-		to.SetWorkFactor(randomWorkFactor)
+		to.SetWorkFactor(RandomWorkFactor)
 	}
 	sealed, err := age.Encrypt(w, to)
 	if err != nil {
@@ -166,12 +168,23 @@ var ErrPassphrase = errors.New("wrong passphrase for this archive")
 
 // Open reads the header and the files of an archive, but not its state.
 func Open(r io.Reader, passphrases ...string) (*Archive, error) {
+	return open(r, maxWorkFactor, passphrases)
+}
+
+// OpenBounded is Open for a server, whose memory an archive must not be able to take.
+func OpenBounded(r io.Reader, passphrases ...string) (*Archive, error) {
+	return open(r, WorkFactor, passphrases)
+}
+
+func open(r io.Reader, maxCost int, passphrases []string) (*Archive, error) {
 	by := make([]age.Identity, len(passphrases))
 	for i, passphrase := range passphrases {
-		var err error
-		if by[i], err = age.NewScryptIdentity(passphrase); err != nil {
+		identity, err := age.NewScryptIdentity(passphrase)
+		if err != nil {
 			return nil, err
 		}
+		identity.SetMaxWorkFactor(maxCost)
+		by[i] = identity
 	}
 	plain, err := age.Decrypt(r, by...)
 	if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong {

@@ -8,19 +8,28 @@ import (
 	"fmt"
 	"html"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
+	"path"
 	"regexp"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/rhnvrm/simples3"
+
+	"skiff/internal/files/objectstore"
 )
 
 // partSize is the size of the parts of an upload, which are buffered in memory. It is the minimum
 // that S3 allows.
 const partSize = simples3.MinPartSize
 
-// bucket stores archives in an S3 bucket.
+// requestTimeout is enough for a part at 50 kbit/s.
+const requestTimeout = 15 * time.Minute
+
+// bucket stores files in an S3 bucket.
 type bucket struct {
 	s3 S3
 	id string
@@ -28,11 +37,16 @@ type bucket struct {
 	prefix string
 }
 
-func newBucket(id, prefix string, s3 S3) (*bucket, error) {
+func (s3 S3) withEnvironment() S3 {
 	s3.Region = cmp.Or(s3.Region, os.Getenv("AWS_REGION"), "us-east-1")
 	if s3.AccessKey == "" {
 		s3.AccessKey, s3.SecretKey = os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY")
 	}
+	return s3
+}
+
+func newBucket(id, prefix string, s3 S3) (*bucket, error) {
+	s3 = s3.withEnvironment()
 	if s3.AccessKey == "" || s3.SecretKey == "" {
 		return nil, errors.New("a bucket needs an access key and its secret")
 	}
@@ -47,7 +61,7 @@ func newBucket(id, prefix string, s3 S3) (*bucket, error) {
 // client returns a client whose requests are canceled with ctx.
 func (b *bucket) client(ctx context.Context) *simples3.S3 {
 	c := simples3.New(b.s3.Region, b.s3.AccessKey, b.s3.SecretKey)
-	return c.SetEndpoint(b.s3.Endpoint).SetClient(&http.Client{Transport: contextTransport{ctx}})
+	return c.SetEndpoint(b.s3.Endpoint).SetClient(&http.Client{Transport: contextTransport{ctx}, Timeout: requestTimeout})
 }
 
 // contextTransport adds a context to requests, because the client has no parameter for it.
@@ -58,7 +72,7 @@ func (c contextTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(r.WithContext(c.ctx))
 }
 
-// Put implements Storage.
+// Put implements objectstore.Store.
 func (b *bucket) Put(ctx context.Context, name string, write func(io.Writer) error) error {
 	if err := b.put(ctx, b.prefix+name, write); err != nil {
 		return fmt.Errorf("write %s: %w", b.URL(name), oneLine(err))
@@ -68,12 +82,14 @@ func (b *bucket) Put(ctx context.Context, name string, write func(io.Writer) err
 
 func (b *bucket) put(ctx context.Context, key string, write func(io.Writer) error) error {
 	c := b.client(ctx)
-	begun, err := c.InitiateMultipartUpload(simples3.InitiateMultipartUploadInput{Bucket: b.id, ObjectKey: key, ContentType: "application/octet-stream"})
-	if err != nil {
+	u := &upload{client: c, bucket: b.id, key: key}
+	err := write(u)
+	if u.id == "" && err == nil { // one request instead of three
+		_, err = c.FilePut(simples3.UploadInput{Bucket: b.id, ObjectKey: key, Body: bytes.NewReader(u.buf)})
+	}
+	if u.id == "" {
 		return err
 	}
-	u := &upload{client: c, bucket: b.id, key: key, id: begun.UploadID}
-	err = write(u)
 	if err == nil {
 		err = u.flush()
 	}
@@ -109,6 +125,9 @@ type upload struct {
 
 // Write implements io.Writer.
 func (u *upload) Write(p []byte) (int, error) {
+	if len(u.buf)+len(p) > 64<<10 { // growing by steps would leave much garbage
+		u.buf = slices.Grow(u.buf, partSize-len(u.buf))
+	}
 	u.buf = append(u.buf, p...)
 	if len(u.buf) < partSize {
 		return len(p), nil
@@ -120,6 +139,13 @@ func (u *upload) flush() error {
 	if len(u.buf) == 0 {
 		return nil
 	}
+	if u.id == "" {
+		begun, err := u.client.InitiateMultipartUpload(simples3.InitiateMultipartUploadInput{Bucket: u.bucket, ObjectKey: u.key, ContentType: "application/octet-stream"})
+		if err != nil {
+			return err
+		}
+		u.id = begun.UploadID
+	}
 	part, err := u.client.UploadPart(simples3.UploadPartInput{
 		Bucket: u.bucket, ObjectKey: u.key, UploadID: u.id, PartNumber: len(u.parts) + 1,
 		Body: bytes.NewReader(u.buf), Size: int64(len(u.buf)),
@@ -129,29 +155,75 @@ func (u *upload) flush() error {
 	return err
 }
 
-// Open implements Storage.
-func (b *bucket) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	r, err := b.client(ctx).FileDownload(simples3.DownloadInput{Bucket: b.id, ObjectKey: b.prefix + name})
+// Open implements objectstore.Store.
+func (b *bucket) Open(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
+	download := downloadTransport{contextTransport{ctx}, offset, length}
+	r, err := b.client(ctx).SetClient(&http.Client{Transport: download, Timeout: archiveTimeout}).FileDownload(simples3.DownloadInput{Bucket: b.id, ObjectKey: b.prefix + name})
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", b.URL(name), oneLine(err))
+		return nil, fmt.Errorf("read %s: %w", b.URL(name), oneLine(cmp.Or(errors.Unwrap(err), err)))
 	}
 	return r, nil
 }
 
-// List implements Storage.
-func (b *bucket) List(ctx context.Context) ([]File, error) {
-	all, failed := b.client(ctx).ListAll(simples3.ListInput{Bucket: b.id, Prefix: b.prefix})
-	var files []File
-	for o := range all {
-		files = append(files, File{Name: strings.TrimPrefix(o.Key, b.prefix), Size: o.Size})
-	}
-	if err := failed(); err != nil {
-		return nil, fmt.Errorf("list %s: %w", b.URL(""), oneLine(err))
-	}
-	return files, nil
+// downloadTransport adds what the client lacks: ranges, which need no signature, and the reasons of errors.
+type downloadTransport struct {
+	contextTransport
+	offset, length int64
 }
 
-// Remove implements Storage.
+// RoundTrip implements http.RoundTripper.
+func (d downloadTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	want := http.StatusOK
+	if d.offset > 0 || d.length > 0 {
+		r, want = r.Clone(d.ctx), http.StatusPartialContent
+		if r.Header.Set("Range", fmt.Sprintf("bytes=%d-", d.offset)); d.length > 0 {
+			r.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", d.offset, d.offset+d.length-1))
+		}
+	}
+	resp, err := d.contextTransport.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode == want || resp.StatusCode == http.StatusOK && d.offset == 0 && resp.ContentLength <= d.length {
+		resp.StatusCode = http.StatusOK
+		return resp, nil
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // the status may say enough
+	if resp.StatusCode == http.StatusNotFound && !bytes.Contains(text, []byte("NoSuchBucket")) {
+		return nil, fs.ErrNotExist
+	}
+	return nil, fmt.Errorf("%s %s", resp.Status, refusal.Find(text))
+}
+
+// List implements objectstore.Store.
+func (b *bucket) List(ctx context.Context, dir string, recursive bool) (files []objectstore.File, err error) {
+	in := simples3.ListInput{Bucket: b.id, Prefix: b.prefix + strings.TrimPrefix(dir+"/", "/"), Delimiter: "/"}
+	if recursive {
+		in.Delimiter = ""
+	}
+	for {
+		page, err := b.client(ctx).List(in)
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", b.URL(dir), oneLine(err))
+		}
+		for _, o := range page.Objects {
+			if !strings.HasSuffix(o.Key, "/") {
+				files = append(files, objectstore.File{Name: strings.TrimPrefix(o.Key, in.Prefix), Size: o.Size})
+			}
+		}
+		for _, prefix := range page.CommonPrefixes {
+			files = append(files, objectstore.File{Name: path.Base(prefix), IsDir: true})
+		}
+		if in.ContinuationToken = page.NextContinuationToken; !page.IsTruncated {
+			return files, nil
+		} else if in.ContinuationToken == "" {
+			return nil, fmt.Errorf("list %s: the server does not support ListObjectsV2", b.URL(dir))
+		}
+	}
+}
+
+// Remove implements objectstore.Store.
 func (b *bucket) Remove(ctx context.Context, name string) error {
 	if err := b.client(ctx).FileDelete(simples3.DeleteInput{Bucket: b.id, ObjectKey: b.prefix + name}); err != nil {
 		return fmt.Errorf("remove %s: %w", b.URL(name), oneLine(err))
@@ -159,5 +231,5 @@ func (b *bucket) Remove(ctx context.Context, name string) error {
 	return nil
 }
 
-// URL implements Storage.
+// URL implements objectstore.Store.
 func (b *bucket) URL(name string) string { return scheme + b.id + "/" + b.prefix + name }

@@ -21,7 +21,9 @@ import (
 
 	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/volumedata"
 	"skiff/server/api/adminapi"
+	"skiff/store"
 )
 
 // files are the files and directories of the data directory that backups include: what users have
@@ -59,6 +61,10 @@ type Server struct {
 	Common func() any
 	// Check returns an error while no backup may be made.
 	Check func() error
+	// Records has the Targets, encrypted. IsServer reports whether a node is one of the cluster's servers.
+	Records  store.Store
+	IsServer func(node string) bool
+	Nodes    volumedata.Client
 }
 
 // Scheduler returns the scheduler of regular backups, nil if they are disabled.
@@ -82,17 +88,30 @@ func (s *Server) Save(ctx context.Context) (string, error) {
 }
 
 func (s *Server) scheduler() (*Scheduler, error) {
-	o := s.Options
-	storage, err := NewStorage(o.To, o.S3)
+	return s.schedulerFor(s.ownTarget(), s.Node, s.Options.Keep)
+}
+
+// SaveWithVolumes adds an archive to the backups of volumes, which are of little use without the objects of their
+// application. Such archives only replace each other.
+func (s *Server) SaveWithVolumes(ctx context.Context, t Target) error {
+	scheduler, err := s.schedulerFor(t, s.Node+"+volumes", 3)
+	if err != nil {
+		return err
+	}
+	return scheduler.Make(ctx)
+}
+
+func (s *Server) schedulerFor(t Target, maker string, keep int) (*Scheduler, error) {
+	storage, err := s.Open(t)
 	if err != nil {
 		return nil, fmt.Errorf("backup-to: %w", err)
 	}
 	store := sha256.Sum256([]byte(s.Store.Cluster()))
-	origin := Origin{Node: s.Node, Cluster: s.PKI.ID()[:8], Store: fmt.Sprintf("%.4x", store)}
+	origin := Origin{Node: maker, Cluster: s.PKI.ID()[:8], Store: fmt.Sprintf("%.4x", store)}
 	return NewScheduler(Config{
-		Storage: storage, Origin: origin, Interval: o.Interval, Keep: o.Keep, Log: slog.Default(),
+		Storage: storage, Origin: origin, Interval: s.Options.Interval, Keep: keep, Log: slog.Default(),
 		Write: func(ctx context.Context, w io.Writer) error {
-			write, err := s.prepare("")
+			write, err := s.prepare("", t.Passphrase)
 			if err != nil {
 				return err
 			}
@@ -103,17 +122,17 @@ func (s *Server) scheduler() (*Scheduler, error) {
 }
 
 // prepare returns a function that writes an archive. An empty passphrase stands for that of regular
-// backups.
-func (s *Server) prepare(passphrase string) (write func(context.Context, io.Writer) error, err error) {
+// backups, which is the configured one if there is one.
+func (s *Server) prepare(passphrase, configured string) (write func(context.Context, io.Writer) error, err error) {
 	// The files come first, so that the passphrase is not older than the keys.
 	contents, err := s.files()
 	if err = errors.Join(err, s.Check()); err != nil {
 		return nil, fmt.Errorf("back up: %w", err)
 	}
-	random := passphrase == "" && s.Options.passphrase == ""
+	random := passphrase == "" && configured == ""
 	if passphrase == "" {
-		passphrase, err = regularPassphrase(s.DataDir, s.Options.passphrase)
-		if err == nil && s.Options.passphrase != "" && passphrase != s.Options.passphrase {
+		passphrase, err = regularPassphrase(s.DataDir, configured)
+		if err == nil && configured != "" && passphrase != configured {
 			slog.Warn("the backup gets the passphrase that `skiff backup passphrase` prints, because a thief may know the one in this file: replace it, and restart skiff", "path", s.Options.PassphraseFile)
 		}
 	} else {
@@ -230,7 +249,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		adminapi.Handler(func(r *http.Request) (any, error) { return s.Save(context.WithoutCancel(r.Context())) }).ServeHTTP(w, r)
 		return
 	}
-	write, err := s.prepare(request.Passphrase)
+	write, err := s.prepare(request.Passphrase, s.Options.passphrase)
 	if err != nil {
 		adminapi.WriteError(w, apierrors.NewInternalError(err))
 		return

@@ -7,24 +7,39 @@ import (
 	"path/filepath"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/validation"
+
 	"skiff/internal/files/datadir"
+	"skiff/internal/files/objectstore"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/volumedata"
 )
 
 // Options configure a server's regular backups.
 type Options struct {
-	// To is a directory, or s3://BUCKET/PREFIX; "" means DefaultDir.
+	// To is a directory, s3://BUCKET/PREFIX or node://NAME[/DIRECTORY]; "" means DefaultDir.
 	To string
 	S3 S3
 	// Interval is the time between two backups; 0 disables regular backups.
 	Interval time.Duration
 	// Keep is the number of this server's backups to keep.
 	Keep int
+	// Volumes is nil unless the user has set To.
+	Volumes *VolumeOptions
 	// PassphraseFile contains the passphrase for backups. Without it, they use a secret derived
 	// from the cluster's keys.
 	PassphraseFile string
 
 	passphrase string // read from PassphraseFile by Validate
+}
+
+// VolumeOptions configure the backups of volumes.
+type VolumeOptions struct {
+	// Interval is the time between two backups of a volume; with 0, there are only those that users ask for.
+	Interval time.Duration        `json:"interval"`
+	Keep     volumedata.Retention `json:"keep"`
+	// Bandwidth is how many bytes per second a regular backup reads and sends, 0 for any number.
+	Bandwidth int64 `json:"bandwidth"`
 }
 
 // DefaultDir returns the default directory of backups in the data directory dataDir.
@@ -41,11 +56,7 @@ func (o *Options) Validate(dataDir string) (errs []error) {
 	if o.Keep < 1 && o.Interval > 0 {
 		errs = append(errs, fmt.Errorf("backup-keep: %d would keep none, use 1 or more, or --backup-interval 0", o.Keep))
 	}
-	storage, err := NewStorage(o.To, o.S3)
-	if _, local := storage.(directory); local && err == nil {
-		o.To, err = filepath.Abs(o.To)
-	}
-	if err != nil {
+	if err := o.validateTo(); err != nil {
 		errs = append(errs, fmt.Errorf("backup-to: %w", err))
 	}
 	if o.PassphraseFile != "" {
@@ -58,6 +69,20 @@ func (o *Options) Validate(dataDir string) (errs []error) {
 		}
 	}
 	return errs
+}
+
+func (o *Options) validateTo() error {
+	if place, ok := OnNode(o.To); ok {
+		if len(validation.IsDNS1123Subdomain(place.Node)) > 0 {
+			return fmt.Errorf("%s names no node, use node://NAME or node://NAME/DIRECTORY", o.To)
+		}
+		return nil
+	}
+	storage, err := NewStorage(o.To, o.S3)
+	if _, local := storage.(objectstore.Directory); local && err == nil {
+		o.To, err = filepath.Abs(o.To)
+	}
+	return err
 }
 
 // Passphrase returns the passphrase of the backups made by the server with the data directory

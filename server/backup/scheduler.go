@@ -11,15 +11,16 @@ import (
 	"slices"
 	"time"
 
-	"skiff/internal/host/wallclock"
-
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/clock"
+
+	"skiff/internal/files/objectstore"
+	"skiff/internal/host/wallclock"
 )
 
 // Config is the configuration of a Scheduler.
 type Config struct {
-	Storage Storage
+	Storage objectstore.Store
 	// Origin is this server. The archives of others are never removed.
 	Origin
 	// Interval is the time between two archives, and Keep the number of archives to keep.
@@ -74,6 +75,9 @@ const (
 
 // Run makes archives until ctx ends.
 func (s *Scheduler) Run(ctx context.Context) error {
+	if _, onNode := s.cfg.Storage.(objectstore.Client); onNode && !s.pause(ctx, time.Minute) { // it has to connect first
+		return nil
+	}
 	for {
 		wait := retryDelay
 		if last, err := s.newest(ctx); err != nil {

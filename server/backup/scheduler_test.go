@@ -16,6 +16,7 @@ import (
 
 	clocktesting "k8s.io/utils/clock/testing"
 
+	"skiff/internal/files/objectstore"
 	"skiff/server/backup"
 )
 
@@ -136,7 +137,7 @@ func TestFirstBackup(t *testing.T) {
 	})
 }
 
-type appendOnly struct{ backup.Storage }
+type appendOnly struct{ objectstore.Store }
 
 func (appendOnly) Remove(context.Context, string) error { return errors.New("access denied") }
 

@@ -4,33 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"skiff/internal/files/objectstore"
+	"skiff/internal/protocol/volumedata"
 )
-
-// Storage stores archives.
-type Storage interface {
-	// Put stores what write writes, either completely or not at all.
-	Put(ctx context.Context, name string, write func(io.Writer) error) error
-	// Open returns a reader for an archive.
-	Open(ctx context.Context, name string) (io.ReadCloser, error)
-	// List returns the files in the storage, in any order.
-	List(ctx context.Context) ([]File, error)
-	Remove(ctx context.Context, name string) error
-	// URL returns the location of a file for users.
-	URL(name string) string
-}
-
-// File is a file in a Storage.
-type File struct {
-	Name string
-	// Size in bytes.
-	Size int64
-}
 
 // S3 configures access to a bucket.
 type S3 struct {
@@ -47,13 +30,13 @@ type S3 struct {
 const scheme = "s3://"
 
 // NewStorage returns the storage at a location: a directory, or s3://BUCKET/PREFIX.
-func NewStorage(name string, s3 S3) (Storage, error) {
+func NewStorage(name string, s3 S3) (objectstore.Store, error) {
 	rest, bucket := strings.CutPrefix(name, scheme)
 	if strings.Contains(name, ":/") && !bucket {
-		return nil, fmt.Errorf("%s is not supported, use a directory or s3://BUCKET/PREFIX", name)
+		return nil, fmt.Errorf("%s is not supported, use a directory, s3://BUCKET/PREFIX or, as backup-to, node://NAME", name)
 	}
 	if !bucket {
-		return directory(name), nil
+		return objectstore.Directory{Path: name}, nil
 	}
 	id, prefix, _ := strings.Cut(rest, "/")
 	if id == "" {
@@ -63,6 +46,19 @@ func NewStorage(name string, s3 S3) (Storage, error) {
 		prefix += "/"
 	}
 	return newBucket(id, prefix, s3)
+}
+
+// NodeScheme is the prefix of the location node://NAME[/DIRECTORY].
+const NodeScheme = "node://"
+
+// OnNode returns the place for such a location, and false for others.
+func OnNode(location string) (volumedata.Place, bool) {
+	rest, ok := strings.CutPrefix(location, NodeScheme)
+	node, dir, _ := strings.Cut(rest, "/")
+	if dir != "" {
+		dir = filepath.Clean("/" + dir)
+	}
+	return volumedata.Place{Node: node, Area: volumedata.Backups, Parent: dir}, ok
 }
 
 // Split splits the URL of an archive into the location of its storage and its name.
@@ -75,7 +71,7 @@ func Split(location string) (place, name string) {
 
 // ArchiveInfo describes an archive in a storage.
 type ArchiveInfo struct {
-	File
+	objectstore.File
 	Origin
 	// Number counts the archives of an origin. Unlike revisions and clocks, it never goes back.
 	Number int64
@@ -108,7 +104,7 @@ func (a ArchiveInfo) fileName() string {
 }
 
 // parseName parses the name of a regular backup. It reports whether the file is one.
-func parseName(f File) (ArchiveInfo, bool) {
+func parseName(f objectstore.File) (ArchiveInfo, bool) {
 	parts := strings.Split(strings.TrimSuffix(f.Name, extension), "_")
 	if len(parts) != 4 && len(parts) != 6 {
 		return ArchiveInfo{}, false
@@ -125,8 +121,8 @@ func parseName(f File) (ArchiveInfo, bool) {
 }
 
 // List returns the archives in a storage, ordered by their times.
-func List(ctx context.Context, p Storage) ([]ArchiveInfo, error) {
-	files, err := p.List(ctx)
+func List(ctx context.Context, p objectstore.Store) ([]ArchiveInfo, error) {
+	files, err := p.List(ctx, "", false)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +133,7 @@ func List(ctx context.Context, p Storage) ([]ArchiveInfo, error) {
 		}
 	}
 	slices.SortFunc(list, func(a, b ArchiveInfo) int {
-		return cmp.Or(a.Time.Compare(b.Time), strings.Compare(a.Name, b.Name))
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Revision, b.Revision), strings.Compare(a.Name, b.Name))
 	})
 	return list, nil
 }

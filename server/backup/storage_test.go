@@ -6,8 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,11 +20,12 @@ import (
 	"testing"
 	"time"
 
+	"skiff/internal/files/objectstore"
 	"skiff/server/backup"
 )
 
 // testStorage tests a Storage.
-func testStorage(t *testing.T, p backup.Storage) {
+func testStorage(t *testing.T, p objectstore.Store) {
 	t.Helper()
 	large := make([]byte, 12<<20+5) // needs several parts of an upload
 	_, _ = rand.NewChaCha8([32]byte{}).Read(large)
@@ -34,14 +39,14 @@ func testStorage(t *testing.T, p backup.Storage) {
 			return nil
 		})
 	}
-	if files, err := p.List(t.Context()); err != nil || len(files) != 0 {
+	if files, err := p.List(t.Context(), "", false); err != nil || len(files) != 0 {
 		t.Errorf("new storage: %v, %v", files, err)
 	}
 	for name, content := range map[string][]byte{"large": large, "small": []byte("s")} {
 		if err := put(name, content); err != nil {
 			t.Fatal(err)
 		}
-		r, err := p.Open(t.Context(), name)
+		r, err := p.Open(t.Context(), name, 0, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,16 +75,40 @@ func testStorage(t *testing.T, p backup.Storage) {
 	}); !errors.Is(err, context.Canceled) {
 		t.Errorf("write after the context has ended: %v", err)
 	}
-	files, err := p.List(t.Context())
-	slices.SortFunc(files, func(a, b backup.File) int { return strings.Compare(a.Name, b.Name) })
-	if want := fmt.Sprint([]backup.File{{"large", int64(len(large))}, {"small", 1}}); err != nil || fmt.Sprint(files) != want {
+	files, err := p.List(t.Context(), "", false)
+	slices.SortFunc(files, func(a, b objectstore.File) int { return strings.Compare(a.Name, b.Name) })
+	if want := fmt.Sprint([]objectstore.File{{Name: "large", Size: int64(len(large))}, {Name: "small", Size: 1}}); err != nil || fmt.Sprint(files) != want {
 		t.Errorf("files %v, %v, want %s", files, err, want)
 	}
 	if err := p.Remove(t.Context(), "large"); err != nil {
 		t.Error(err)
 	}
-	if _, err := p.Open(t.Context(), "large"); err == nil {
-		t.Error("a removed file can be read")
+	if _, err := p.Open(t.Context(), "large", 0, 0); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a removed file: %v", err)
+	}
+	part := make([]byte, 3)
+	if err := errors.Join(p.Remove(t.Context(), "large"), put("a/b/c", []byte("0123456")), objectstore.ReadAt(t.Context(), p, "a/b/c", part, 2)); err != nil || string(part) != "234" {
+		t.Errorf("a part: %q, %v", part, err)
+	}
+	for recursive, want := range map[bool]objectstore.File{false: {Name: "b", IsDir: true}, true: {Name: "b/c", Size: 7}} {
+		if files, err := p.List(t.Context(), "a", recursive); err != nil || len(files) != 1 || files[0] != want {
+			t.Errorf("files %v, %v, want %v", files, err, want)
+		}
+	}
+}
+
+func TestRemoteStorage(t *testing.T) {
+	handler := objectstore.Handler(objectstore.Directory{Path: t.TempDir()})
+	remote := objectstore.Client{Do: func(ctx context.Context, method string, query url.Values, body io.Reader) (*http.Response, error) {
+		response := httptest.NewRecorder()
+		handler.ServeHTTP(response, httptest.NewRequestWithContext(ctx, method, "/?"+query.Encode(), body))
+		return response.Result(), ctx.Err()
+	}}
+	testStorage(t, remote)
+	for _, name := range []string{"../x", "/x", "a/../../x", "", "."} {
+		if err := objectstore.Write(t.Context(), remote, name, nil); err == nil {
+			t.Errorf("%q can be written", name)
+		}
 	}
 }
 
@@ -128,7 +157,7 @@ func TestBucket(t *testing.T) {
 		t.Fatal(err)
 	}
 	for begin := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		if _, err = p.List(t.Context()); err == nil {
+		if _, err = p.List(t.Context(), "", false); err == nil {
 			break
 		}
 		if time.Since(begin) > 20*time.Second {

@@ -18,16 +18,17 @@ type Summary struct {
 
 // Stored is an archive in a storage.
 type Stored struct {
-	Name string    `json:"name"`
-	Node string    `json:"node"`
-	Time time.Time `json:"time"`
+	Name     string    `json:"name"`
+	Node     string    `json:"node"`
+	Time     time.Time `json:"time"`
+	Revision int64     `json:"revision"`
 	// Size is in bytes.
 	Size int64 `json:"size"`
 }
 
 // summary answers a GET of Path.
 func (s *Server) summary(r *http.Request) (any, error) {
-	storage, err := NewStorage(s.Options.To, s.Options.S3)
+	storage, err := s.Open(s.ownTarget())
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +39,7 @@ func (s *Server) summary(r *http.Request) (any, error) {
 	out := Summary{Location: storage.URL(""), Interval: int64(s.Options.Interval / time.Second), Backups: []Stored{}}
 	for _, a := range list {
 		if a.Cluster == s.PKI.ID()[:8] {
-			out.Backups = append(out.Backups, Stored{Name: a.Name, Node: a.Node, Time: a.Time, Size: a.Size})
+			out.Backups = append(out.Backups, Stored{Name: a.Name, Node: a.Node, Time: a.Time, Revision: a.Revision, Size: a.Size})
 		}
 	}
 	return out, nil

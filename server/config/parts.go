@@ -10,16 +10,16 @@ import (
 
 // Switches has a field for each part of a server that --disable turns off. True means off.
 type Switches struct {
-	DNS, Proxy, Scheduler, Controllers, Manifests, LocalStorage, ServiceLB, NetworkPolicy, ImageSharing, Ingress, Dashboard, Helm bool
+	DNS, Proxy, Scheduler, Controllers, Manifests, LocalStorage, VolumeSnapshots, ServiceLB, NetworkPolicy, ImageSharing, Ingress, Dashboard, Helm bool
 }
 
 // Parts lists the valid values of Config.Disable.
-var Parts = []string{"dns", "proxy", "scheduler", "controllers", "manifests", "local-storage", "servicelb", "network-policy", "image-sharing", "ingress", "dashboard", "helm-controller"}
+var Parts = []string{"dns", "proxy", "scheduler", "controllers", "manifests", "local-storage", "volume-snapshots", "servicelb", "network-policy", "image-sharing", "ingress", "dashboard", "helm-controller"}
 
 func switchesOf(disable []string) Switches {
 	off := func(part string) bool { return slices.Contains(disable, part) }
 	return Switches{
-		DNS: off("dns"), Proxy: off("proxy"), Scheduler: off("scheduler"), Controllers: off("controllers"), LocalStorage: off("local-storage"),
+		DNS: off("dns"), Proxy: off("proxy"), Scheduler: off("scheduler"), Controllers: off("controllers"), LocalStorage: off("local-storage"), VolumeSnapshots: off("volume-snapshots"),
 		ServiceLB: off("servicelb"), NetworkPolicy: off("network-policy"), ImageSharing: off("image-sharing"), Ingress: off("ingress"), Dashboard: off("dashboard"),
 		// These are controllers as well.
 		Manifests: off("manifests") || off("controllers"), Helm: off("helm-controller") || off("controllers"),

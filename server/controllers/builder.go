@@ -27,6 +27,8 @@ import (
 	"skiff/server/controllers/serviceaddresswarning"
 	"skiff/server/controllers/servicecidr"
 	"skiff/server/controllers/upgrade"
+	"skiff/server/controllers/volumebackup"
+	"skiff/server/controllers/volumesnapshot"
 )
 
 // builder collects the controllers of the table.
@@ -97,8 +99,26 @@ func (b *builder) attachDetach() {
 
 func (b *builder) localVolumes() {
 	if b.LocalVolumes != nil {
+		var data localvolume.Data
+		if b.Repositories != nil {
+			data = localvolume.Data{Nodes: b.Repositories.Nodes, Populate: b.snapshotConfig().Populate}
+		}
 		b.add(localvolume.NewClasses(b.Client, b.Informers))
-		b.add(localvolume.New(b.Client, b.Informers, b.events(localvolume.Provisioner), b.LocalVolumes)...)
+		b.add(localvolume.New(b.Client, b.Informers, b.events(localvolume.Provisioner), b.LocalVolumes, data)...)
+	}
+}
+
+func (b *builder) snapshotConfig() volumesnapshot.Config {
+	return volumesnapshot.Config{Client: b.Client, Dynamic: b.Dynamic, Definitions: b.Definitions, Informers: b.Informers, Repositories: b.Repositories}
+}
+
+func (b *builder) volumeData() {
+	if b.Repositories == nil {
+		return
+	}
+	b.add(volumebackup.New(b.Client, b.Informers, b.events(localvolume.Provisioner), b.Repositories)...)
+	if b.VolumeSnapshots {
+		b.add(volumesnapshot.New(b.snapshotConfig())...)
 	}
 }
 

@@ -21,6 +21,8 @@ import (
 	"skiff/internal/kube/identity"
 	"skiff/internal/kube/informers"
 	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
+	"skiff/server/backup/volumerepo"
 	"skiff/server/controllers/apiserviceavailability"
 	"skiff/server/controllers/apiserviceregistration"
 	"skiff/server/controllers/clusterauthenticationtrust"
@@ -135,6 +137,9 @@ type Deps struct {
 	// LocalVolumes sends requests for volumes of the built-in storage class to nodes. It is nil if the class
 	// is disabled.
 	LocalVolumes volumeapi.Nodes
+	// Repositories has the copies of their data, and may be nil. VolumeSnapshots serves that API with them.
+	Repositories    *volumerepo.Service
+	VolumeSnapshots bool
 	// Upgrade configures upgrades of the cluster.
 	Upgrade upgrade.Config
 	// LeaseCandidates is set if the API serves them, which turns on coordinated leader election.
@@ -224,6 +229,7 @@ var table = []struct {
 	{identity.Account("expand-controller"), func(b *builder) { b.add(persistentvolumeexpander.New(b.Informers, b.events("volume_expand"))) }},
 	{identity.Account("attachdetach-controller"), (*builder).attachDetach},
 	{identity.Account("skiff-local-volume-controller"), (*builder).localVolumes},
+	{identity.Account(volumedata.Mover), (*builder).volumeData},
 	{identity.Account("resource-claim-controller"), (*builder).resourceClaims},
 	{identity.Account("device-taint-eviction-controller"), (*builder).deviceTaints},
 

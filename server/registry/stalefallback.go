@@ -46,7 +46,7 @@ func (s staleFallback) shouldRetry(ctx context.Context, err error, opts *store.R
 		return false
 	}
 	opts.Stale = true
-	warning.AddWarning(ctx, "", "the response may be out of date: "+err.Error())
+	warning.AddWarning(ctx, "", "the response may be out of date: "+err.Error()) // the kubelet's fence depends on there being one
 	return true
 }
 

@@ -69,7 +69,7 @@ func (o objects) withoutCopies(a *answer) (list []volumeapi.Problem) {
 			}
 			list = append(list, volumeapi.Problem{
 				What: fmt.Sprintf("pods use %s, not its copy %s", used[i].Path, v.Path),
-				Do:   "to move the volume, stop its pods, bring the copy up to date, and put old_ before the original's name; otherwise do that with the copy's name",
+				Do:   "put old_ before the copy's name; to move the volume to that disk, use `skiff volume move --dir`",
 			})
 		}
 	}
@@ -94,13 +94,13 @@ func stranded(v Volume, answers []answer) []volumeapi.Problem {
 func (r *Report) unmatched() (list []volumeapi.Problem) {
 	var orphans []Volume
 	for _, v := range r.Volumes {
-		switch v.State {
-		case Orphaned:
+		switch {
+		case v.State == Orphaned:
 			orphans = append(orphans, v)
-		case Missing:
+		case v.State == Missing && v.Data.Transfer.ID == "":
 			list = append(list, volumeapi.Problem{
 				What: fmt.Sprintf("node %s cannot find the data of PVC %s, which was created in %s", v.Node, v.ClaimKey(), v.Path),
-				Do:   "mount its disk, add its parent directory to the node's volume-dir, or move it into one; if you have moved the data directory, keep the old one until then. Only if the data is lost, copy it back from your own backup",
+				Do:   "mount its disk, add its parent directory to the node's volume-dir, or move it into one; if you have moved the data directory, keep the old one until then. Only " + wayBack(v.ClaimKey(), v.Data),
 			})
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"skiff/internal/kube/nodeutil"
 	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 )
 
 const (
@@ -46,6 +47,9 @@ type Volume struct {
 	NoTrash bool `json:"noTrash,omitempty"`
 	// Chosen is true if its PersistentVolume has volumeapi.AnnotationChosen.
 	Chosen bool `json:"chosen,omitempty"`
+	// Protected is true if it has a claim that has not opted out of backups.
+	Protected bool              `json:"protected,omitempty"`
+	Data      volumedata.Status `json:"data,omitzero"`
 }
 
 // ClaimKey returns NAMESPACE/NAME of the volume's claim, or of its last one.
@@ -58,6 +62,8 @@ type Report struct {
 	// Unasked maps the nodes whose volumes are not known to the reason.
 	Unasked  map[string]string   `json:"unasked,omitempty"`
 	Problems []volumeapi.Problem `json:"problems"`
+	// Backups says in one line which volumes are backed up, "" if there are none.
+	Backups string `json:"backups,omitempty"`
 }
 
 // answer is what a node has said.
@@ -95,7 +101,17 @@ func (s *Server) report(ctx context.Context) (*Report, error) {
 	if o.after, err = s.volumes(ctx); err != nil {
 		return nil, err
 	}
-	return compare(answers, o), nil
+	classes, err := s.Client.StorageV1().StorageClasses().List(ctx, metav1.ListOptions{})
+	options, failed := s.backupOptions(ctx)
+	if err := cmp.Or(err, failed); err != nil {
+		return nil, err
+	}
+	r := compare(answers, o)
+	r.addProtection(o, classes.Items, options, func(node string) bool {
+		i := slices.IndexFunc(answers, func(a answer) bool { return a.node.Name == node })
+		return i >= 0 && answers[i].err == nil || i < 0 && s.Repositories.IsServer(node)
+	})
+	return r, nil
 }
 
 func (s *Server) volumes(ctx context.Context) (map[string]*corev1.PersistentVolume, error) {
@@ -224,6 +240,6 @@ func (v Volume) claimedAs(pv *corev1.PersistentVolume) Volume {
 	if ref := pv.Spec.ClaimRef; ref != nil {
 		v.Namespace, v.Claim = ref.Namespace, ref.Name
 	}
-	v.Chosen = volumeapi.IsChosen(pv)
+	v.Chosen, v.Data = volumeapi.IsChosen(pv), volumedata.StatusOf(pv)
 	return v
 }

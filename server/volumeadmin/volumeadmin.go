@@ -6,11 +6,20 @@
 //	POST /skiff/v1/volumes/delete    Order: move an orphaned volume to the trash
 //	POST /skiff/v1/volumes/purge     Order: erase a volume that is in the trash
 //
+// and, with a DataOrder:
+//
+//	POST backup, restore, move, failover, cancel  → []Ticket
+//	POST backups                                  → volumerepo.Catalog
+//	POST forget                                   → the location of the repository that was erased
+//	POST files, file, images                      → backupjob.Entry values, a file's content, an OCI archive
+//	POST namespace                                NamespaceOrder → NamespaceOutcome
+//
 // These paths are for cluster administrators: whoever may post to them can give any volume to any namespace.
 // What nodes answer is not trusted beyond their own disks.
 package volumeadmin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -19,10 +28,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 
 	"skiff/internal/protocol/volumeapi"
 	"skiff/server/api/adminapi"
+	"skiff/server/backup/nsrestore"
+	"skiff/server/backup/volumerepo"
 )
 
 // Path is the path of the Report. The names of the orders follow it.
@@ -47,13 +59,44 @@ type Outcome struct {
 // Server serves Path.
 type Server struct {
 	// Client has all permissions.
-	Client kubernetes.Interface
-	Nodes  volumeapi.Client
+	Client       kubernetes.Interface
+	Dynamic      dynamic.Interface
+	Nodes        volumeapi.Client
+	Repositories *volumerepo.Service
+	Archives     nsrestore.Reader
 }
 
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	adminapi.Handler(s.answer).ServeHTTP(w, r)
+	switch verb := strings.TrimPrefix(r.URL.Path, Path); r.Method + " " + verb {
+	case "POST files", "POST file", "POST images":
+		if err := s.stream(w, r, verb); err != nil {
+			adminapi.WriteError(w, err)
+		}
+	case "POST backup", "POST restore", "POST move", "POST failover", "POST cancel", "POST backups", "POST forget":
+		adminapi.Handler(func(r *http.Request) (any, error) { return s.answerData(r, verb) }).ServeHTTP(w, r)
+	case "POST namespace":
+		adminapi.Handler(s.restoreNamespace).ServeHTTP(w, r)
+	default:
+		adminapi.Handler(s.answer).ServeHTTP(w, r)
+	}
+}
+
+func (s *Server) answerData(r *http.Request, verb string) (any, error) {
+	var o DataOrder
+	if err := adminapi.Decode(r, &o); err != nil {
+		return nil, err
+	}
+	switch p, err := s.newPlanner(r.Context(), o); {
+	case err != nil:
+		return nil, err
+	case verb == "backups":
+		return p.backups(r.Context(), cmp.Or(o.Claims...))
+	case verb == "forget":
+		return p.forget(r.Context(), cmp.Or(o.Claims...))
+	default:
+		return p.order(r.Context(), verb)
+	}
 }
 
 func (s *Server) answer(r *http.Request) (any, error) {

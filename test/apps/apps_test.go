@@ -30,6 +30,7 @@ const patience = 4 * time.Minute
 //	survives REGEXP COMMAND... the command prints a match of REGEXP now, after the deletion of all
 //	                           pods, after a restart and a crash of the server, and after a power
 //	                           failure; each time, all pods get ready
+//	restores REGEXP COMMAND... back up and restore the only volume while its pod runs; then the command prints a match
 //	uninstall FILE...          delete the objects in the manifests, and all claims; nothing of the
 //	                           pods and volumes may be left on the box
 func TestApps(t *testing.T) {
@@ -43,7 +44,7 @@ func TestApps(t *testing.T) {
 			b.start()
 			commands := script.Commands()
 			for name, command := range map[string]func(*testscript.TestScript, []string){
-				"image": b.image, "kubectl": b.kubectl, "survives": b.survives, "uninstall": b.uninstall, "until": until,
+				"image": b.image, "kubectl": b.kubectl, "survives": b.survives, "restores": b.restores, "uninstall": b.uninstall, "until": until,
 			} {
 				commands[name] = func(ts *testscript.TestScript, neg bool, args []string) {
 					if neg || len(args) == 0 {
@@ -85,7 +86,7 @@ type box struct{ *host.Host }
 // node-exporter needs that.
 func (b *box) start() {
 	b.Run("mount", "--make-rshared", "/")
-	b.Start()
+	b.Start("--backup-to", filepath.Join(b.Dir, "nas"), "--volume-backup-interval", "0")
 }
 
 // setup puts a kubectl into the script's PATH that runs on the box, so that all commands can use it.
@@ -137,6 +138,16 @@ func (b *box) survives(ts *testscript.TestScript, args []string) {
 		b.await(ts, args)
 		ts.Logf("ready %.1f s after %s", time.Since(started).Seconds(), event.name)
 	}
+}
+
+func (b *box) restores(ts *testscript.TestScript, args []string) {
+	claim := b.Kubectl("get", "pvc", "-o", "jsonpath={.items[0].metadata.name}")
+	out := b.Skiff("volume", "backup", claim)
+	if ts.Logf("%s", out); !strings.Contains(out, "(frozen)") && !strings.Contains(out, "(reflink)") {
+		ts.Fatalf("the application was not frozen while it was writing")
+	}
+	b.Skiff("volume", "restore", claim)
+	b.await(ts, args)
 }
 
 // await waits until the command prints a match and all workloads are ready.

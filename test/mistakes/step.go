@@ -48,6 +48,9 @@ var verbs = []verb{
 	{"delete-claim", "APP", 4, (*World).deleteClaim},
 	{"delete-namespace", "NAMESPACE", 3, (*World).deleteNamespace},
 	{"undelete", "APP", 8, (*World).undelete},
+	{"move-volume", "APP NODE", 4, (*World).transfer},
+	{"restore-volume", "APP NODE", 3, (*World).restoreVolume},
+	{"fail-over", "APP NODE", 3, (*World).transfer},
 
 	{"restart", "ANY", 3, (*World).restart},
 	{"kill", "ANY", 2, (*World).restart},

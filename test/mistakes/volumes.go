@@ -39,6 +39,19 @@ func (w *World) undelete(s Step) bool {
 	return true
 }
 
+// transfer brings a volume to another node.
+func (w *World) transfer(s Step) bool {
+	v, ok := w.Volumes[s.App]
+	if !ok || v.Fate != Claimed || v.Node == s.Node || !w.runs(v.Node) || !w.runs(s.Node) {
+		return false
+	}
+	w.Volumes[s.App] = Volume{Node: s.Node, changes: v.changes + 1}
+	return true
+}
+
+// restoreVolume backs a volume up, which may go through any server, and restores it on another node.
+func (w *World) restoreVolume(s Step) bool { return len(w.Servers(Stopped)) == 0 && w.transfer(s) }
+
 // rewindVolumes sets the fates for a cluster that only knows the given volumes, while the disks stay as they are.
 func (w *World) rewindVolumes(known map[string]Volume) {
 	for app, v := range w.Volumes {

@@ -48,7 +48,7 @@ const (
 	// Orphaned means that the cluster has forgotten the volume, which can be undeleted. As nobody
 	// has deleted it, it is not in the trash.
 	Orphaned
-	// Disputed means that a backup and the disk disagree on whether it was deleted. Either it has a
+	// Disputed means that a backup and the disk disagree on whether it was deleted, or where it is. Either it has a
 	// claim, or it can be undeleted.
 	Disputed
 )
@@ -57,7 +57,7 @@ const (
 type Volume struct {
 	Node string
 	Fate Fate
-	// changes counts deletions and undeletions.
+	// changes counts deletions, undeletions and transfers.
 	changes int
 }
 

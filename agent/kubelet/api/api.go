@@ -41,6 +41,7 @@ import (
 	"skiff/internal/protocol/imageshare"
 	"skiff/internal/protocol/resourcemetrics"
 	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 	"skiff/runtime/cri"
 )
 
@@ -69,6 +70,8 @@ type Config struct {
 	VolumeUsage func(context.Context) map[types.UID][]statsapi.VolumeStats
 	// LocalVolumes handles the requests of volumeapi.
 	LocalVolumes http.Handler
+	// VolumeData handles those of volumedata.
+	VolumeData http.Handler
 	// SharedImages handles the requests of imageshare.
 	SharedImages http.Handler
 	// Collectors are served at /metrics, in addition to the metrics of the process.
@@ -116,6 +119,7 @@ func (s *Server) routes() {
 	s.mux.HandleFunc("/stats/summary", s.summary)
 	s.mux.Handle(volumeapi.Path, s.cfg.LocalVolumes)
 	s.mux.Handle(volumeapi.Path+"/", s.cfg.LocalVolumes)
+	s.mux.HandleFunc(volumedata.Path, s.forServers(s.cfg.VolumeData))
 	s.mux.Handle(imageshare.NodePath, s.cfg.SharedImages)
 	s.mux.Handle("GET /metrics", metrics(s.cfg.Collectors))
 	s.mux.Handle("GET /metrics/probes", collected(s.cfg.Pods.Probes()))

@@ -23,6 +23,7 @@ import (
 	"skiff/internal/kube/nodeutil"
 	"skiff/internal/network/crosssite"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/volumedata"
 )
 
 // allowed authenticates and authorizes a request. If the request is rejected, it writes the
@@ -37,7 +38,7 @@ func (s *Server) allowed(w http.ResponseWriter, r *http.Request) bool {
 	r.Header.Del("Authorization")
 	attrs, ctx := s.attributes(resp.User, r), r.Context()
 	// An API server has checked and logged what it forwards.
-	if client := pki.APIServerKubeletClient(); resp.User.GetName() != client.CommonName || !slices.Contains(resp.User.GetGroups(), client.Organizations[0]) {
+	if !isAPIServer(resp.User) {
 		if err := crosssite.Check(r); err != nil {
 			http.Error(w, "Forbidden: "+err.Error(), http.StatusForbidden)
 			return false
@@ -60,6 +61,23 @@ func (s *Server) allowed(w http.ResponseWriter, r *http.Request) bool {
 	a := attrs[len(attrs)-1]
 	http.Error(w, "Forbidden (user="+resp.User.GetName()+", verb="+a.GetVerb()+", resource=nodes, subresource="+a.GetSubresource()+")", http.StatusForbidden)
 	return false
+}
+
+func isAPIServer(u user.Info) bool {
+	client := pki.APIServerKubeletClient()
+	return u.GetName() == client.CommonName && slices.Contains(u.GetGroups(), client.Organizations[0])
+}
+
+// forServers only passes on what a server has sent for itself. No permission for nodes/proxy is enough.
+func (s *Server) forServers(next http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		// Only certificates are left to authenticate with.
+		if resp, ok, _ := s.authn.AuthenticateRequest(r); !ok || !isAPIServer(resp.User) || !volumedata.HasProof(r) {
+			http.Error(w, "Forbidden: only for the cluster's servers", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	}
 }
 
 // auditedKey is the context key for an *http.Request that belongs into the audit log. Its review describes it, so it

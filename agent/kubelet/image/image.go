@@ -224,3 +224,17 @@ func WithTag(image string) (string, error) {
 	}
 	return image, nil
 }
+
+// Imported returns the names of the images that were imported, each with its ID.
+func (m *Manager) Imported(ctx context.Context) (map[string]string, error) {
+	resp, err := m.images.ListImages(ctx, &runtimeapi.ListImagesRequest{})
+	imported := map[string]string{}
+	for _, image := range resp.GetImages() {
+		for _, name := range slices.Concat(image.RepoTags, image.RepoDigests) {
+			if m.records.get(imageshare.Repository(name), image.Id).Imported {
+				imported[name] = image.Id
+			}
+		}
+	}
+	return imported, err
+}

@@ -12,6 +12,7 @@
 //	.skiff-records/NAME.json   the volume's claim and PersistentVolume
 //	.skiff-trash/NAME.json     since when it is in the trash, and its size
 //	.skiff-trash/.clock        how long Skiff has run with something in this trash
+//	.skiff-AREA/NAME/          a Copy: for a standby or a move, a restore, or snapshots
 //
 // docs/internals/adr/0049-the-trash.md gives the reasons.
 package localvolume

@@ -53,6 +53,30 @@ func (p place) condemn(from string) error {
 	return errors.Join(atomicfile.Remove(p.stampFile()), atomicfile.Remove(p.recordFile()))
 }
 
+// condemnCopy is the point of no return for a copy. Its files go by themselves, because they have a quota.
+func (c Copy) condemnCopy() error {
+	if exists(c.Files()) {
+		if err := c.renamed().condemn(c.Files()); err != nil {
+			return err
+		}
+	}
+	return c.renamed().condemn(c.Dir())
+}
+
+// condemnCopies condemns the selected copies.
+func (d directory) condemnCopies(selected func(Copy) bool) (err error) {
+	for _, area := range areas {
+		list, failed := d.list(areaDir(area), "")
+		for _, p := range list {
+			if selected(Copy{p, area}) {
+				failed = errors.Join(failed, Copy{p, area}.condemnCopy())
+			}
+		}
+		err, _ = errors.Join(err, failed), unix.Rmdir(d.join(areaDir(area))) // it stays if it has other files
+	}
+	return err
+}
+
 // eraseAll erases the directories with a prefix.
 func (d directory) eraseAll(prefix string) error {
 	list, err := d.list("", prefix)
@@ -83,6 +107,9 @@ func EraseAll(dataDir string) error {
 		return err
 	}
 	for _, dir := range dirs {
+		if err := dir.condemnCopies(func(c Copy) bool { return dir == d.main() || c.isOf(d.Node) }); err != nil {
+			return err
+		}
 		if err := dir.eraseVolumes(func(p place) bool { return dir == d.main() || p.record().Node == d.Node }); err != nil {
 			return err
 		}

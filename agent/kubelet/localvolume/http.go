@@ -17,35 +17,38 @@ func (m *Manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.Method + " " + r.URL.Path {
 	case "GET " + volumeapi.Path:
 		inventory, err := m.Inventory()
-		respond(w, inventory, err)
+		Respond(w, inventory, err)
 	case "POST " + volumeapi.Path:
-		serve(w, r, m.Ensure)
+		Serve(w, r, m.Ensure)
 	case "POST " + volumeapi.DeletePath:
-		serve(w, r, withoutResponse(m.Delete))
+		Serve(w, r, WithoutResponse(m.Delete))
 	case "POST " + volumeapi.UndeletePath:
-		serve(w, r, m.Undelete)
+		Serve(w, r, m.Undelete)
 	case "POST " + volumeapi.PurgePath:
-		serve(w, r, withoutResponse(m.Purge))
+		Serve(w, r, WithoutResponse(m.Purge))
 	default:
 		http.Error(w, "the node does not support this request: upgrade the servers", http.StatusMethodNotAllowed)
 	}
 }
 
-func serve[Request, Response any](w http.ResponseWriter, r *http.Request, handle func(context.Context, Request) (Response, error)) {
+// Serve answers a request in JSON with the result of handle.
+func Serve[Request, Response any](w http.ResponseWriter, r *http.Request, handle func(context.Context, Request) (Response, error)) {
 	var req Request
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, volumeapi.MaxMessage)).Decode(&req); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
 	resp, err := handle(r.Context(), req)
-	respond(w, resp, err)
+	Respond(w, resp, err)
 }
 
-func withoutResponse[Request any](handle func(context.Context, Request) error) func(context.Context, Request) (struct{}, error) {
+// WithoutResponse adapts a function to Serve.
+func WithoutResponse[Request any](handle func(context.Context, Request) error) func(context.Context, Request) (struct{}, error) {
 	return func(ctx context.Context, req Request) (struct{}, error) { return struct{}{}, handle(ctx, req) }
 }
 
-func respond(w http.ResponseWriter, resp any, err error) {
+// Respond writes a response in JSON, or an error with the status that package volumeapi has for it.
+func Respond(w http.ResponseWriter, resp any, err error) {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
 		http.Error(w, err.Error(), http.StatusInsufficientStorage)

@@ -121,7 +121,7 @@ func (m *Manager) ensure(r volumeapi.Request) (place, *clone, error) {
 	}
 	allowed := p.dir == m.dirs[0] || slices.ContainsFunc(m.cfg.OtherDirs, func(dir string) bool { return directory(filepath.Clean(dir)) == p.dir })
 	if !allowed && !r.Exists {
-		return p, nil, volumeapi.Errorf(volumeapi.StatusRefused, "volumes in %s are not allowed: add it to volume-dir in the node's configuration, and restart skiff there", p.dir)
+		return p, nil, errNotAllowed(p.dir)
 	}
 	// After a restore, a claim can ask for a volume that it has had before.
 	switch found, err := m.find(p.live()); {
@@ -147,6 +147,10 @@ func (m *Manager) ensure(r volumeapi.Request) (place, *clone, error) {
 		return p, nil, err
 	}
 	return p, nil, move(p.unfinished(), p.live())
+}
+
+func errNotAllowed(dir directory) error {
+	return volumeapi.Errorf(volumeapi.StatusRefused, "volumes in %s are not allowed: add it to volume-dir in the node's configuration, and restart skiff there", dir)
 }
 
 func (m *Manager) resize(p place, r volumeapi.Request) error {

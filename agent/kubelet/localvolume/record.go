@@ -17,6 +17,8 @@ import (
 type record struct {
 	// Node is the node that has used the volume last. Several may share a directory on a file server.
 	Node string `json:"node"`
+	// Fenced is true if its pods need permits, whatever a PersistentVolume from before a reboot says.
+	Fenced bool `json:"fenced,omitempty"`
 	volumeapi.Record
 }
 

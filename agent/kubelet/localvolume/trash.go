@@ -58,15 +58,22 @@ func (m *Manager) checkDeletable(p place, onlyEmpty bool) error {
 	if !onlyEmpty {
 		return nil
 	}
-	dir, err := os.Open(p.live())
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	if _, err := dir.Readdirnames(1); !errors.Is(err, io.EOF) {
+	if empty, err := isEmpty(p.live()); !empty {
 		return cmp.Or(err, volumeapi.Errorf(volumeapi.StatusNotEmpty, "volume %s is not empty", p.live()))
 	}
 	return nil
+}
+
+func isEmpty(path string) (bool, error) {
+	dir, err := os.Open(path)
+	if err != nil {
+		return false, err
+	}
+	defer dir.Close()
+	if _, err := dir.Readdirnames(1); !errors.Is(err, io.EOF) {
+		return false, err
+	}
+	return true, nil
 }
 
 // Undelete takes a volume out of the trash, if it is there, and returns its objects.

@@ -69,6 +69,9 @@ type Config struct {
 	Pressure func(*corev1.Pod) string
 	// Resumed, if not nil, gets the addresses of a pod when it is ready after a boot, and none when it no longer is.
 	Resumed func(types.UID, []corev1.PodIP)
+	// WasFrozen is that of probe.Config. Fenced returns an error while a pod lacks the permit for a volume. Both may be nil.
+	WasFrozen func(types.UID, time.Time) bool
+	Fenced    func(types.UID) error
 	// CanStart, if not nil, reports whether memory and disk allow another start of a sandbox or a container besides some.
 	CanStart func(running int) bool
 	// Started, if not nil, is called with the ID and the log path of every started container.
@@ -136,7 +139,7 @@ func NewManager(cfg Config) *Manager {
 		setupBackoff:    backoff.New(500*time.Millisecond, 2*time.Minute),
 		teardownBackoff: backoff.New(teardownRetry, maxTeardownRetry),
 	}
-	m.probes = probe.New(probe.Config{Exec: executor{cfg.Runtime}, Events: cfg.Events, Changed: func(uid types.UID) { m.notify(uid, nil) }})
+	m.probes = probe.New(probe.Config{Exec: executor{cfg.Runtime}, Events: cfg.Events, WasFrozen: cfg.WasFrozen, Changed: func(uid types.UID) { m.notify(uid, nil) }})
 	cfg.Objects.OnChange(func(pods []types.UID) {
 		for _, uid := range pods {
 			m.ConfigChanged(uid)

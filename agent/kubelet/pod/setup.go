@@ -1,12 +1,14 @@
 package pod
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/volume"
@@ -51,7 +53,18 @@ func (m *Manager) setup(ctx context.Context, pod *corev1.Pod, ips []string, fres
 		m.durations.cgroups.Observe(time.Since(began), "create")
 		m.updateShares()
 	}
-	return m.cfg.Volumes.SetUp(ctx, pod, ips)
+	good, err := m.cfg.Volumes.SetUp(ctx, pod, ips)
+	return good, cmp.Or(err, m.fenced(pod.UID))
+}
+
+func (m *Manager) fenced(uid types.UID) error {
+	if m.cfg.Fenced == nil {
+		return nil
+	}
+	if err := m.cfg.Fenced(uid); err != nil {
+		return &volume.MountError{Message: err.Error()}
+	}
+	return nil
 }
 
 type cgroupError struct{ error }

@@ -125,6 +125,7 @@ func (w *worker) syncRunning() {
 	if !w.hasDevices() || w.op != nil {
 		return
 	}
+	w.setUp = w.setUp && w.m.fenced(w.uid) == nil
 	if !w.setUp || w.refresh || !w.refreshAt.IsZero() && time.Until(w.refreshAt) <= 0 {
 		if w.retryDue(opSetup) {
 			w.beginSetup()

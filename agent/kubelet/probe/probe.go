@@ -52,6 +52,8 @@ type Config struct {
 	Events record.EventRecorder
 	// Changed is called with the pod's UID when one of its results has changed. It must not block.
 	Changed func(uid types.UID)
+	// WasFrozen reports whether a backup has frozen a pod since a time. Then a failure does not count. It may be nil.
+	WasFrozen func(uid types.UID, since time.Time) bool
 }
 
 // Manager runs probes. It is safe for concurrent use.

@@ -96,6 +96,7 @@ func (m *Manager) attempt(ctx context.Context, w *worker, generation int, a atte
 	if ctx.Err() != nil {
 		return
 	}
+	excused := !ok && m.cfg.WasFrozen != nil && m.cfg.WasFrozen(a.pod.UID, begin)
 	m.mu.Lock()
 	if w.generation != generation {
 		m.mu.Unlock()
@@ -105,7 +106,7 @@ func (m *Manager) attempt(ctx context.Context, w *worker, generation int, a atte
 	now := time.Now()
 	regular := !now.Before(w.regular) && !(w.kind == Readiness && w.eager > 0 && w.regular.Sub(w.started) < seconds(w.spec.PeriodSeconds))
 	changed, report := false, false
-	if ok || regular {
+	if ok || regular && !excused {
 		if result != Unknown {
 			w.counts.add(ok, now.Sub(begin))
 			changed = m.count(w, ok)

@@ -31,11 +31,16 @@ func newDatabase(t *testing.T) *database {
 	d := &database{t: t, dir: t.TempDir()}
 	d.check(os.Mkdir(d.dir+"/data", 0o700))
 	d.Manager = New(Config{
-		PodsDir: t.TempDir(), Claims: localDirectory(d.dir), Mounter: HostMounter{}, Log: slog.New(slog.DiscardHandler),
+		PodsDir: t.TempDir(), Claims: localDirectory(d.dir), Mounter: noMounts{}, Log: slog.New(slog.DiscardHandler),
 		Node: &container.Node{Warn: func(_ *corev1.Pod, reason, message string) { d.events = append(d.events, reason+": "+message) }},
 	})
 	return d
 }
+
+// noMounts leaves out the mount in the pod's directory, which containers do not use.
+type noMounts struct{ HostMounter }
+
+func (noMounts) Mount(_, _, _ string, _ uintptr, _ string) error { return nil }
 
 type localDirectory string
 

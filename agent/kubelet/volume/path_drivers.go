@@ -8,8 +8,11 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"skiff/agent/kubelet/container"
@@ -60,8 +63,43 @@ func (d localDriver) SetUp(ctx context.Context, s *Source) (container.Volume, er
 		return d.mount(ctx, s)
 	case !s.IsBlock() && !info.IsDir():
 		return container.Volume{}, fmt.Errorf("path %q is neither a directory nor a block device", path)
+	case !s.IsBlock():
+		return locate(s, path), d.show(s)
 	}
 	return locate(s, path), nil
+}
+
+// show mounts a directory where upstream has it, and where backup tools look for it. It is read-only there, so that
+// deleting the data directory does not reach volumes on other disks, unless Velero is about to restore it.
+func (d localDriver) show(s *Source) error {
+	if mounted, err := d.mounter.MountsBelow(s.Dir); err != nil || len(mounted) > 0 {
+		return err
+	}
+	if err := os.MkdirAll(s.Dir, 0o750); err != nil {
+		return err
+	}
+	if err := d.mounter.Mount(s.Volume.Spec.Local.Path, s.Dir, "", unix.MS_BIND, ""); err != nil {
+		return err
+	}
+	// Otherwise, mounts in the volume would appear here, and be unmounted with the pod.
+	err := d.mounter.Mount("", s.Dir, "", unix.MS_PRIVATE, "")
+	if !slices.ContainsFunc(s.Pod.Spec.InitContainers, func(c corev1.Container) bool { return c.Name == "restore-wait" }) {
+		err = errors.Join(err, d.mounter.Mount("", s.Dir, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""))
+	}
+	return err
+}
+
+// LocalUsers returns the pods that have mounted the persistent volume of type local with this name, also before the start.
+func (m *Manager) LocalUsers(name string) []types.UID {
+	pods, _ := m.Pods() // then none can have been set up
+	return slices.DeleteFunc(pods, func(pod types.UID) bool {
+		dir := filepath.Join(m.dir(pod), volumesDir, driverPrefix+localDriver{}.Name(), name)
+		if _, err := os.Lstat(dir); err != nil {
+			return true
+		}
+		mounted, err := m.cfg.Mounter.MountsBelow(dir)
+		return err == nil && len(mounted) == 0
+	})
 }
 
 func isBlockDevice(info fs.FileInfo) bool {

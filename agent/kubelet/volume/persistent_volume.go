@@ -13,6 +13,7 @@ import (
 	volumehelpers "k8s.io/component-helpers/storage/volume"
 
 	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 )
 
 // Claims returns persistent volume claims and persistent volumes.
@@ -84,7 +85,13 @@ func (m *Manager) relocate(ctx context.Context, s *Source) error {
 	if m.checkNodeAffinity(s) != nil {
 		return nil // the caller reports it
 	}
+	if why := s.Volume.Annotations[volumedata.AnnotationUnavailable]; why != "" {
+		return fmt.Errorf("PVC %s is %s", s.Claim.Name, why)
+	}
 	path, err := m.cfg.LocalVolume(s.Claim, s.Volume)
+	if err == nil && m.cfg.AdmitLocalVolume != nil {
+		err = m.cfg.AdmitLocalVolume(ctx, s.Pod.UID, s.Volume, path)
+	}
 	if err == nil && m.cfg.CheckLocalVolume != nil && !s.ReadOnly {
 		err = m.cfg.CheckLocalVolume(ctx, path, s.Volume.Spec.Capacity.Storage().Value())
 	}

@@ -49,6 +49,10 @@ type Config struct {
 	LocalVolume func(*corev1.PersistentVolumeClaim, *corev1.PersistentVolume) (string, error)
 	// CheckLocalVolume, if not nil, returns an error if pods may not write to such a directory, whose size is in bytes.
 	CheckLocalVolume func(ctx context.Context, path string, size int64) error
+	// AdmitLocalVolume, if not nil, returns an error if a pod may not have such a directory at all.
+	AdmitLocalVolume func(ctx context.Context, pod types.UID, v *corev1.PersistentVolume, path string) error
+	// Use, if not nil, is called before a container starts with a volume of a driver. It may wait.
+	Use func(pod types.UID, path string) error
 	// Drivers provide the volumes that the package does not support itself.
 	Drivers []Driver
 	// NodeLabels returns the node's labels. If it is nil, persistent volumes are not checked for their node
@@ -211,7 +215,10 @@ func (m *Manager) Volume(pod *corev1.Pod, name string) (container.Volume, error)
 			return container.Volume{Image: &runtimeapi.ImageSpec{Image: v.Image.Reference, UserSpecifiedImage: v.Image.Reference}, ReadOnly: true}, nil
 		}
 		if volume, ok := m.driven.get(pod.UID, name); ok {
-			return volume.Volume, nil
+			if m.cfg.Use == nil {
+				return volume.Volume, nil
+			}
+			return volume.Volume, m.cfg.Use(pod.UID, volume.Path)
 		}
 	}
 	return container.Volume{}, fmt.Errorf("pod has no volume %q", name)

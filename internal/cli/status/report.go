@@ -60,6 +60,8 @@ type Cluster struct {
 	Leader           string `json:"leader,omitempty"`
 	// Etcd is set if the state is in an external etcd, so that the servers do not vote.
 	Etcd bool `json:"etcd,omitempty"`
+	// Backups says which volumes are backed up.
+	Backups string `json:"backups,omitempty"`
 	// TrashedVolumes is the number of volumes in the trash of all nodes, and TrashBytes the disk space that they take.
 	TrashedVolumes int   `json:"trashedVolumes,omitempty"`
 	TrashBytes     int64 `json:"trashBytes,omitempty"`
@@ -124,6 +126,9 @@ func (r *Report) Write(w io.Writer, now time.Time) error {
 	}
 	if r.Cluster != nil && r.Role != datadir.Agent {
 		fmt.Fprintf(table, "cluster\t%s\n", r.Cluster)
+		if r.Cluster.Backups != "" {
+			fmt.Fprintf(table, "backups\t%s\n", printable.Text(r.Cluster.Backups))
+		}
 		if n := r.Cluster.TrashedVolumes; n > 0 {
 			fmt.Fprintf(table, "trash\t%s, %s: skiff volume list --deleted\n", count(n, "volume"), printable.Bytes(r.Cluster.TrashBytes))
 		}

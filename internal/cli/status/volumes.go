@@ -29,6 +29,7 @@ func localVolumes(ctx context.Context, o *Options, r *Report) (list []Problem) {
 	for _, p := range report.Problems {
 		list = append(list, Problem(p))
 	}
+	r.Cluster.Backups = report.Backups
 	unasked := map[string]bool{}
 	for _, v := range report.Volumes {
 		switch _, silent := report.Unasked[v.Node]; {

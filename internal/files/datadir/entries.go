@@ -38,13 +38,16 @@ var state = slices.Concat(
 // early is like state, but may exist before the marker. These names are nobody else's, except for that of the token,
 // which stays if it was there first (see found).
 var early = append(
-	in("bin/"+hex(12), ".checked.json", "runc", "container-monitor", "skiff-cni", "containerd-shim-runc-v2", "kubectl", ".*-[0-9]*"),
+	in("bin/"+hex(12), ".checked.json", "runc", "container-monitor", "skiff-cni", "containerd-shim-runc-v2", "kubectl", "skiff-backup", "volume-fence", ".*-[0-9]*"),
 	TokenFile, "releases/v*/skiff-*.tar.gz", "quickstart.log", "quickstart.pid",
 )
 
 // saved is what Skiff makes to get a cluster back. It outlives the marker, so these names prove by themselves whose they
 // are. Only `skiff uninstall --delete-data` deletes it. Volumes are not here: the kubelet's localvolume package knows them.
-var saved = []string{BackupsDir + "/*_????????_*[0-9]_" + stamp + ".skiff", PassphrasesDir + "/" + hex(12), ReplacedDir + "/" + stamp + "*"}
+var saved = []string{
+	BackupsDir + "/*_????????_*[0-9]_" + stamp + ".skiff", PassphrasesDir + "/" + hex(12), ReplacedDir + "/" + stamp + "*",
+	BackupsDir + "/volumes/*_*_pvc-" + uuid + "_" + hex(8) + ".restic", BackupsDir + "/images/*_" + hex(8) + ".restic",
+}
 
 // forUsers are the folders that Skiff makes, but does not fill with anything in the other tables.
 var forUsers = []string{"images", ManifestsDir, StaticDir + "/charts", StaticPodsDir, VolumesDir}

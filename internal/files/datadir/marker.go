@@ -48,6 +48,8 @@ type Marker struct {
 	ServiceCIDRs []netip.Prefix `json:"serviceCIDRs,omitempty"`
 	// RuntimeEndpoint is the socket of the node's container runtime, "" for the embedded one.
 	RuntimeEndpoint string `json:"runtimeEndpoint,omitempty"`
+	// RestoredFrom is the directory of the last backup that was restored. Those of volumes are looked for there as well.
+	RestoredFrom string `json:"restoredFrom,omitempty"`
 	// BackupPassphraseFile is the file with the passphrase for the server's backups, "" for
 	// none.
 	BackupPassphraseFile string `json:"backupPassphraseFile,omitempty"`

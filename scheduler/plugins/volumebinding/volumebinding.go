@@ -23,6 +23,7 @@ import (
 
 	"skiff/internal/kube/informers"
 	"skiff/internal/kube/volumes"
+	"skiff/internal/protocol/volumedata"
 	"skiff/scheduler/framework"
 )
 
@@ -89,6 +90,9 @@ func (p *Plugin) PreFilter(ctx context.Context, cycle *framework.CycleState, pod
 			return nil, framework.NewStatus(framework.UnschedulableAndUnresolvable, err.Error())
 		}
 		if isBound(claim) {
+			if v := p.volume(claim.Spec.VolumeName); v != nil && v.Annotations[volumedata.AnnotationUnavailable] != "" {
+				return nil, framework.NewStatus(framework.UnschedulableAndUnresolvable, fmt.Sprintf("persistentvolumeclaim %q is %s", name, v.Annotations[volumedata.AnnotationUnavailable]))
+			}
 			p.addBound(s, claim, snapshot)
 			continue
 		}

@@ -28,6 +28,8 @@ var builds = []struct {
 		"skiff":                           "skiff",
 		"skiff/internal/programs/kubectl": "kubectl",
 		"skiff/runtime/cni/plugin":        "skiff-cni",
+		"skiff/internal/programs/backup":  "skiff-backup",
+		"skiff/internal/programs/fence":   "volume-fence",
 		"skiff/runtime/shim":              "shim",
 		"skiff/test/exampleapp":           "example",
 	}},

@@ -123,7 +123,7 @@ var table = []row{
 	{name: "UnsupportedFeatureWarning", new: func(b *builder) admission.Plugin {
 		return unsupportedfeaturewarning.New(unsupportedfeaturewarning.Deps{
 			ClusterRoles: b.Informers.ClusterRoles().Lister(), Nodes: b.Informers.Nodes().Lister(), ServiceLB: b.ServiceLB, NetworkPolicies: b.NetworkPolicies,
-			Services: b.Informers.Services().Lister(), IngressClasses: b.live.ingressClasses,
+			Services: b.Informers.Services().Lister(), IngressClasses: b.live.ingressClasses, Volumes: b.Informers.PersistentVolumes().Lister(),
 		})
 	}},
 	{name: "HelmChartRestriction", mode: alwaysOn, new: func(b *builder) admission.Plugin {

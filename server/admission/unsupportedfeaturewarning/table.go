@@ -25,6 +25,7 @@ var table = map[target]finder{
 	{"batch", "cronjobs", ""}:          podWarnings,
 	{"batch", "jobs", ""}:              podWarnings,
 
+	{"", "nodes", ""}:                                         drainWarnings,
 	{"", "persistentvolumes", ""}:                             persistentVolumeWarnings,
 	{"", "services", ""}:                                      serviceWarnings,
 	{"networking.k8s.io", "ingresses", ""}:                    ingressWarnings,

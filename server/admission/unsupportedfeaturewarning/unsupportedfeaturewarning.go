@@ -9,14 +9,18 @@ package unsupportedfeaturewarning
 import (
 	"context"
 
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/sets"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	rbaclisters "k8s.io/client-go/listers/rbac/v1"
 
+	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 	"skiff/server/admission"
 )
 
@@ -29,6 +33,7 @@ type Deps struct {
 	NetworkPolicies bool
 	Nodes           corelisters.NodeLister
 	Services        corelisters.ServiceLister
+	Volumes         corelisters.PersistentVolumeLister
 	// IngressClasses are not cached, because ingresses are rarely created.
 	IngressClasses func(context.Context) ([]networkingv1.IngressClass, error)
 }
@@ -60,6 +65,19 @@ func (p *Plugin) Validate(ctx context.Context, a *admission.Attributes) error {
 		if !known.Has(text) {
 			a.AddWarning(text)
 		}
+	}
+	return nil
+}
+
+// drainWarnings tells whoever cordons a node, as a drain does first, that its local volumes do not follow their pods.
+func drainWarnings(_ context.Context, p *Plugin, obj runtime.Object) []string {
+	node, ok := obj.(*corev1.Node)
+	if !ok || !node.Spec.Unschedulable {
+		return nil
+	}
+	all, _ := p.Volumes.List(labels.Everything()) // a cache, which never fails
+	if text := volumedata.Holding(volumeapi.Hostname(node), all); text != "" {
+		return []string{text}
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 
 	"skiff/internal/pki"
+	"skiff/internal/protocol/volumedata"
 	"skiff/server/registry"
 	"skiff/server/registry/core"
 )
@@ -75,6 +76,8 @@ type transports struct {
 	// --insecure-skip-tls-verify-backend).
 	unchecked *http.Transport
 	network   *http.Transport
+	// data never carries the requests of users, see volumedata.ServerName.
+	data *http.Transport
 }
 
 // New returns a Connector.
@@ -116,6 +119,7 @@ func (c *Connector) forget() {
 	for _, w := range c.transports {
 		w.checked.CloseIdleConnections()
 		w.unchecked.CloseIdleConnections()
+		w.data.CloseIdleConnections()
 		w.network.CloseIdleConnections()
 	}
 	clear(c.transports)
@@ -126,12 +130,18 @@ func (c *Connector) newTransports(node string) *transports {
 	network := func(ctx context.Context, _, address string) (net.Conn, error) {
 		return c.dialNetwork(ctx, node, address)
 	}
+	data := newTransport(api, &tls.Config{
+		MinVersion: tls.VersionTLS12, ServerName: volumedata.ServerName(node), GetClientCertificate: c.Identity.GetClientCertificate,
+		InsecureSkipVerify: true, VerifyConnection: verifyAs(node, c.roots),
+	})
+	data.MaxIdleConns, data.MaxIdleConnsPerHost, data.IdleConnTimeout, data.ResponseHeaderTimeout = 4, 4, dialTimeout, 2*time.Minute
 	return &transports{
+		data: data,
 		checked: newTransport(api, &tls.Config{
 			MinVersion: tls.VersionTLS12, RootCAs: c.roots, ServerName: node, GetClientCertificate: c.Identity.GetClientCertificate,
 		}),
 		unchecked: newTransport(api, &tls.Config{
-			MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, GetClientCertificate: c.Identity.GetClientCertificate,
+			MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, ServerName: node, GetClientCertificate: c.Identity.GetClientCertificate,
 		}),
 		// Like upstream, do not verify the certificates of pods.
 		network: newTransport(network, &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}),

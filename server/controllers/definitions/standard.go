@@ -11,6 +11,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/yaml"
 )
@@ -49,7 +50,7 @@ func (i *installer) installStandard(ctx context.Context, file string) error {
 	if err := yaml.Unmarshal(data, &o); err != nil {
 		return fmt.Errorf("read %s: %w", file, err)
 	}
-	o.SetAnnotations(map[string]string{digestAnnotation: fmt.Sprintf("%.12x", sha256.Sum256(data))})
+	o.SetAnnotations(labels.Merge(o.GetAnnotations(), map[string]string{digestAnnotation: fmt.Sprintf("%.12x", sha256.Sum256(data))}))
 	if err := i.install(ctx, &o); err != nil {
 		return fmt.Errorf("install the definition %s: %w", o.GetName(), err)
 	}

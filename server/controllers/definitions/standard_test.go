@@ -15,8 +15,8 @@ func TestStandardFiles(t *testing.T) {
 		if err := yaml.UnmarshalStrict(data, &d); err != nil {
 			t.Errorf("%s: %v", s, err)
 		}
-		if d.Name != s.Resource().String() || len(d.Annotations) > 0 {
-			t.Errorf("%s must have the name of its definition, %s, and no annotations", s, d.Name)
+		if d.Name != s.Resource().String() || IsOwn(&d) {
+			t.Errorf("%s must have the name of its definition, %s, and no digest", s, d.Name)
 		}
 		if bytes.Contains(data, []byte("x-kubernetes-validations")) {
 			t.Errorf("%s has rules, for which each new cluster would load CEL", s)

@@ -7,6 +7,7 @@
 package localvolume
 
 import (
+	"context"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
@@ -20,6 +21,7 @@ import (
 
 	"skiff/internal/kube/informers"
 	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 	"skiff/server/controllers/reconcile"
 )
 
@@ -29,12 +31,19 @@ const Provisioner = volumeapi.Provisioner
 // workers is the number of concurrent requests to nodes. Some of them may take seconds.
 const workers = 8
 
+// Data connects the controllers to the copies of volumes. It may be zero.
+type Data struct {
+	Nodes volumedata.Client
+	// Populate returns the transfer that fills a claim from a snapshot, a zero one for other claims.
+	Populate func(context.Context, *corev1.PersistentVolumeClaim) (volumedata.Transfer, error)
+}
+
 // New returns the controllers for claims, for volumes, and for the trash of nodes.
-func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, nodes volumeapi.Nodes) []reconcile.Controller {
+func New(client kubernetes.Interface, f informers.Factory, events record.EventRecorder, nodes volumeapi.Nodes, data Data) []reconcile.Controller {
 	claims, volumes, classes := f.PersistentVolumeClaims(), f.PersistentVolumes(), f.StorageClasses()
 	r := &reconciler{
 		client: client, claims: claims.Lister(), volumes: volumes.Lister(), classes: classes.Lister(), nodes: f.Nodes().Lister(),
-		quotas: f.ResourceQuotas().Lister(), api: volumeapi.Client{Nodes: nodes}, events: events,
+		quotas: f.ResourceQuotas().Lister(), api: volumeapi.Client{Nodes: nodes}, events: events, data: data,
 	}
 	reads := []cache.SharedIndexInformer{classes.Informer(), f.Nodes().Informer(), volumes.Informer(), f.ResourceQuotas().Informer()}
 	return []reconcile.Controller{
@@ -67,6 +76,7 @@ type reconciler struct {
 	nodes   corelisters.NodeLister
 	quotas  corelisters.ResourceQuotaLister
 	api     volumeapi.Client
+	data    Data
 	events  record.EventRecorder
 	// deleted has the last state of each deleted claim, by the name of its volume, until that is gone as well.
 	deleted sync.Map

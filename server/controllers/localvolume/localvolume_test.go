@@ -88,7 +88,7 @@ func answer(code int, body string) *http.Response {
 }
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {
-	list := localvolume.New(e.Client, e.Informers, e.Events, nodes{new(sync.Mutex), map[string]int{}, e.Events})
+	list := localvolume.New(e.Client, e.Informers, e.Events, nodes{new(sync.Mutex), map[string]int{}, e.Events}, localvolume.Data{})
 	return append(list, localvolume.NewClasses(e.Client, e.Informers)), nil
 }
 

@@ -6,11 +6,13 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 )
 
 // localPathDir is where Rancher's local-path-provisioner has its volumes outside of k3s.
@@ -35,15 +37,17 @@ func parametersOf(class *storagev1.StorageClass) (p parameters, err error) {
 			return p, fmt.Errorf(`the parameter trash is %q, expected "true" or "false"`, value)
 		case key == "trash":
 			p.skipTrash = value == "false"
+		case slices.Contains(volumedata.Settings, key):
 		case !ofK3s:
-			return p, fmt.Errorf("unknown parameter %q, expected path or trash", key)
+			return p, fmt.Errorf("unknown parameter %q, expected path, trash, %s", key, strings.Join(volumedata.Settings, ", "))
 		case key == "nodePath" && filepath.Clean(value) != volumeapi.K3sDir && filepath.Clean(value) != localPathDir:
 			p.path = value
 		default:
 			p.ignored = key
 		}
 	}
-	return p, nil
+	_, err = volumedata.PolicyOf(class.Parameters, nil)
+	return p, err
 }
 
 // ignored names a setting for k3s' provisioner that has no effect on a class's volumes, "" if there is none.

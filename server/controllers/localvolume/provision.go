@@ -19,6 +19,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/reconcile/nodes"
 )
@@ -33,9 +34,6 @@ const (
 
 // errCopying means that the node is still working on the volume.
 var errCopying = errors.New("the volume is being copied")
-
-// maxClaimName shortens a claim's name, so that the name of the directory fits the file system.
-const maxClaimName = 120
 
 // hopelessError means that a retry does not help until the claim or its class changes.
 type hopelessError struct{ error }
@@ -99,10 +97,17 @@ func (r *reconciler) createDirectory(ctx context.Context, claim *corev1.Persiste
 		return nil, err
 	}
 	req := volumeapi.Request{
-		Parent: params.path, Name: claim.Namespace + "_" + claim.Name[:min(len(claim.Name), maxClaimName)] + "_" + name,
+		Parent: params.path, Name: volumedata.DirectoryName(claim.Namespace, claim.Name, name),
 		Size: claim.Spec.Resources.Requests.Storage().Value(), Quota: r.quota(claim.Namespace, class.Name), Record: volumeapi.RecordOf(claim, nil),
 	}
-	if req.Source, err = r.source(claim, node); err != nil {
+	var fill volumedata.Transfer
+	if r.data.Populate != nil {
+		fill, err = r.data.Populate(ctx, claim)
+	}
+	if err == nil && fill.ID == "" {
+		req.Source, err = r.source(claim, node)
+	}
+	if err != nil {
 		return nil, err
 	}
 	resp, err := r.api.Ensure(ctx, node.Name, req)
@@ -123,6 +128,10 @@ func (r *reconciler) createDirectory(ctx context.Context, claim *corev1.Persiste
 	pv.Spec.PersistentVolumeReclaimPolicy = ptr.Deref(class.ReclaimPolicy, corev1.PersistentVolumeReclaimDelete)
 	if params.skipTrash {
 		pv.Annotations[volumeapi.AnnotationTrash] = "false"
+	}
+	if fill.ID != "" {
+		fill.To = volumedata.Place{Node: node.Name, Area: volumedata.Restores, Name: req.Name}
+		volumedata.SetStatus(pv, volumedata.Status{Transfer: fill})
 	}
 	return pv, nil
 }
@@ -169,7 +178,7 @@ func (r *reconciler) source(claim *corev1.PersistentVolumeClaim, node *corev1.No
 		return "", nil
 	}
 	if source.Kind != "PersistentVolumeClaim" || ptr.Deref(source.APIGroup, "") != "" || ptr.Deref(source.Namespace, claim.Namespace) != claim.Namespace {
-		return "", hopelessError{fmt.Errorf("a local volume can only be copied from a PVC in the same namespace, not from a %s", source.Kind)}
+		return "", hopelessError{fmt.Errorf("a local volume can only be copied from a PVC or a VolumeSnapshot in the same namespace, not from a %s", source.Kind)}
 	}
 	from, err := r.claims.PersistentVolumeClaims(claim.Namespace).Get(source.Name)
 	if err != nil {
@@ -185,6 +194,8 @@ func (r *reconciler) source(claim *corev1.PersistentVolumeClaim, node *corev1.No
 	switch {
 	case !volumeapi.IsLocal(pv) || pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID != from.UID:
 		return "", hopelessError{fmt.Errorf("PVC %s has no local volume to copy", from.Name)}
+	case pv.Annotations[volumedata.AnnotationUnavailable] != "":
+		return "", fmt.Errorf("PVC %s is %s", from.Name, pv.Annotations[volumedata.AnnotationUnavailable])
 	case pv.Spec.Capacity.Storage().Cmp(*claim.Spec.Resources.Requests.Storage()) > 0:
 		return "", hopelessError{fmt.Errorf("the volume must be at least as large as its source, %s", pv.Spec.Capacity.Storage())}
 	case volume.CheckNodeAffinity(pv, node.Labels) != nil:
@@ -200,7 +211,9 @@ func (r *reconciler) failed(ctx context.Context, claim *corev1.PersistentVolumeC
 	if _, ok := errors.AsType[hopelessError](cause); ok {
 		return reconcile.Result{}, nil
 	}
-	if status := volumeapi.StatusOf(cause); status == 0 {
+	if status := volumeapi.StatusOf(cause); status == 0 && claim.Spec.DataSourceRef != nil && claim.Spec.DataSourceRef.Kind == "VolumeSnapshot" {
+		return reconcile.Result{RequeueAfter: copyPoll}, nil
+	} else if status == 0 {
 		return reconcile.Result{}, cause
 	} else if status != volumeapi.StatusRefused {
 		// Nothing in the cluster changes when somebody mounts the disk, or purges its trash.

@@ -12,6 +12,7 @@ import (
 
 	"skiff/internal/kube/volumes"
 	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/reconcile/nodes"
 )
@@ -151,6 +152,7 @@ func (r *reconciler) removeDirectory(ctx context.Context, v *corev1.PersistentVo
 		return err
 	}
 	claim := r.deletedClaim(v)
+	r.eraseStandby(ctx, v, node.Name)
 	err = r.api.Delete(ctx, node.Name, volumeapi.Deletion{
 		Target: volumeapi.Target{Path: volumeapi.PathOf(v)}, Record: volumeapi.RecordOf(claim, v), OnlyEmpty: claim == nil && !wasBound(v),
 		SkipTrash: v.Annotations[volumeapi.AnnotationTrash] == "false" || claim != nil && volumeapi.IsEphemeral(claim),
@@ -162,6 +164,17 @@ func (r *reconciler) removeDirectory(ctx context.Context, v *corev1.PersistentVo
 		return fmt.Errorf("cannot remove %s (if node %s is gone for good, delete it): %w", volumeapi.PathOf(v), node.Name, err)
 	}
 	return fmt.Errorf("cannot remove %s: %w", volumeapi.PathOf(v), err)
+}
+
+// eraseStandby erases the standby of a volume that its node still has. Otherwise, the standby goes to the trash later.
+func (r *reconciler) eraseStandby(ctx context.Context, v *corev1.PersistentVolume, node string) {
+	standby := volumedata.StatusOf(v).Standby
+	if standby.Node == "" || r.data.Nodes.Nodes == nil {
+		return
+	}
+	if report, _ := r.data.Nodes.Report(ctx, node, volumedata.Place{}); report.Find(standby.Name) != nil {
+		_ = r.data.Nodes.Discard(ctx, volumedata.Discard{Place: standby.Place, Erase: true})
+	}
 }
 
 // nodeOf returns the node that has the volume, nil if it was removed from the cluster.

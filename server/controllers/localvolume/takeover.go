@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	rbacv1 "k8s.io/api/rbac/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -29,35 +26,8 @@ func (r *reconciler) serves(ctx context.Context, class *storagev1.StorageClass) 
 	if class.Provisioner != volumeapi.K3sProvisioner {
 		return class.Provisioner == Provisioner, nil
 	}
-	installed, err := r.isK3sProvisionerInstalled(ctx)
+	installed, err := reconcile.IsInstalled(ctx, r.client, "local-path-provisioner")
 	return !installed && err == nil, err
-}
-
-// isK3sProvisionerInstalled reports whether Rancher's local-path-provisioner is there to serve its classes. Its
-// manifests and its chart have a ClusterRoleBinding with its name, which a tenant cannot fake.
-func (r *reconciler) isK3sProvisionerInstalled(ctx context.Context) (bool, error) {
-	bindings, err := r.client.RbacV1().ClusterRoleBindings().List(ctx, metav1.ListOptions{ResourceVersion: "0"})
-	if err != nil {
-		return false, fmt.Errorf("look for local-path-provisioner: %w", err)
-	}
-	for _, b := range bindings.Items {
-		if !strings.Contains(b.Name, "local-path-provisioner") {
-			continue
-		}
-		for _, s := range b.Subjects {
-			if s.Kind != rbacv1.ServiceAccountKind {
-				continue
-			}
-			all, err := r.client.AppsV1().Deployments(s.Namespace).List(ctx, metav1.ListOptions{ResourceVersion: "0"})
-			if err != nil {
-				return false, fmt.Errorf("look for local-path-provisioner: %w", err)
-			}
-			if slices.ContainsFunc(all.Items, func(d appsv1.Deployment) bool { return d.Spec.Template.Spec.ServiceAccountName == s.Name }) {
-				return true, nil
-			}
-		}
-	}
-	return false, nil
 }
 
 // onClass enqueues the volumes of k3s that a new class makes Skiff's.

@@ -144,6 +144,23 @@ func (c Config) read() (*file, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data-dir: %w", err)
 	}
+	return c.parse(b)
+}
+
+// OpenCopy returns the key in the content of another file, such as that in a backup. It writes nothing.
+func (c Config) OpenCopy(ctx context.Context, content []byte) (*Key, error) {
+	f, err := c.parse(content)
+	if err != nil {
+		return nil, err
+	}
+	if key := c.recovery(f.ID); key != nil {
+		return key, nil
+	}
+	key, _, err := c.open(ctx, f)
+	return key, err
+}
+
+func (c Config) parse(b []byte) (*file, error) {
 	f := new(file)
 	if err := json.Unmarshal(b, f); err != nil {
 		return nil, fmt.Errorf("data-dir: %s is damaged, restore it from a backup: %w", c.Path, err)

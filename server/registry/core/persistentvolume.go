@@ -11,9 +11,13 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/kube/defaults"
+	"skiff/internal/kube/identity"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 	"skiff/server/registry"
 	"skiff/server/registry/check"
 	"skiff/server/registry/errorvalue"
@@ -91,7 +95,12 @@ func validateMountOptions(v *corev1.PersistentVolume) field.ErrorList {
 	return field.ErrorList{field.Forbidden(path("metadata", "annotations", corev1.MountOptionAnnotation), "may not specify mount options for this volume type")}
 }
 
-func validateVolumeUpdate(_ context.Context, v, old *corev1.PersistentVolume) field.ErrorList {
+func validateVolumeUpdate(ctx context.Context, v, old *corev1.PersistentVolume) field.ErrorList {
+	// A local volume that moves stays the same object, and so does its claim.
+	if u, ok := request.UserFrom(ctx); ok && identity.IsOwn(u) && volumeapi.IsLocal(old) && u.GetName() == identity.Account(volumedata.Mover).GetName() {
+		old = old.DeepCopy()
+		old.Spec.NodeAffinity, old.Spec.Local, old.Spec.HostPath = v.Spec.NodeAffinity, v.Spec.Local, v.Spec.HostPath
+	}
 	keepValues := old.Spec.NodeAffinity != nil && podspec.NodeSelectorHasInvalidValues(old.Spec.NodeAffinity.Required)
 	errs := append(validateVolumeSpec(v, keepValues), validateMountOptions(v)...)
 	source := v.Spec.PersistentVolumeSource

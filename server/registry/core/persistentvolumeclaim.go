@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/kube/defaults"
+	"skiff/internal/protocol/volumedata"
 	"skiff/server/registry"
 	"skiff/server/registry/check"
 	"skiff/server/registry/podspec"
@@ -221,7 +222,7 @@ func claimResourceName(name corev1.ResourceName, fld *field.Path) field.ErrorLis
 }
 
 func claimWarnings(c *corev1.PersistentVolumeClaim) []string {
-	var texts []string
+	texts := volumedata.Warnings(c.Annotations)
 	if _, ok := c.Annotations[corev1.BetaStorageClassAnnotation]; ok {
 		texts = append(texts, fmt.Sprintf(`%s: deprecated since v1.8; use "storageClassName" attribute instead`,
 			path("metadata", "annotations").Key(corev1.BetaStorageClassAnnotation)))

@@ -29,6 +29,8 @@ type cluster struct {
 	// backups has the box that made each.
 	backups map[string]*box
 	image   string
+	// nas is the directory that all servers have as backup-to.
+	nas string
 }
 
 // box is a host with what the test has done to it.
@@ -49,6 +51,7 @@ var actions = map[string]func(*cluster, model.Step){
 
 	"apply": (*cluster).apply, "delete-claim": (*cluster).deleteClaim, "delete-namespace": (*cluster).deleteNamespace, "undelete": (*cluster).undelete,
 
+	"move-volume": (*cluster).moveVolume, "restore-volume": (*cluster).restoreVolume, "fail-over": (*cluster).failOver,
 	"restart": endAndStart((*host.Host).Stop), "kill": endAndStart((*host.Host).Kill), "cut-power": endAndStart((*host.Host).PowerCut),
 	"elect": (*cluster).elect, "stop": (*cluster).stop, "start": (*cluster).start,
 
@@ -61,7 +64,7 @@ var actions = map[string]func(*cluster, model.Step){
 
 func newCluster(r *trial) *cluster {
 	w := model.NewWorld()
-	return &cluster{trial: r, world: w, next: w, boxes: map[string]*box{}, volumes: map[string]*volume{}, backups: map[string]*box{}}
+	return &cluster{trial: r, nas: r.TempDir(), world: w, next: w, boxes: map[string]*box{}, volumes: map[string]*volume{}, backups: map[string]*box{}}
 }
 
 // create starts the boxes of the model's first state. They run $SKIFF_BEFORE, if that is set.
@@ -120,7 +123,7 @@ func (c *cluster) take(s model.Step) {
 func (c *cluster) launch(b *box, flags ...string) {
 	b.alive, b.api, b.logged = true, nil, len(b.Log())
 	if c.next.Boxes[b.NodeName].Server {
-		b.Launch(flags...)
+		b.Launch(append(flags, "--backup-to", c.nas)...)
 	} else {
 		b.RelaunchAgent(flags...)
 	}

@@ -22,16 +22,17 @@ const (
 	reserve = 5 * time.Minute
 )
 
-// usual are the seeds for each change. They are fixed, so that a failure is the fault of that change.
-var usual = []uint64{6, 40, 342}
+// usual are the sequences for each change. They are fixed, so that a failure is the fault of that change.
+var usual = []string{
+	"append leader apps/shop.yaml home/c1 a; elect; promote a; delete-claim home/c1; demote a; edit leader shop.yaml; undelete home/c1; recover-both q p; edit leader shop.yaml; move q shop.yaml; delete-claim home/c1; apply home/c2 a",
+	"split q work/c1 r; move q shop.yaml; restart leader; backup q monday; rejoin r; remove q apps/shop.yaml; cut-power leader; start p; rejoin p; undelete work/c1; withdraw apps/shop.yaml; append leader apps/shop.yaml work/c2 p",
+	"append p blog.yaml work/c1 r; cut leader blog.yaml work/c1; backup r friday; recover q; delete-namespace work; recover-late p; kill a; uninstall a; restore q friday; kill q; link leader shop.yaml; install a",
+	"apply home/c1 a; backup p monday; move-volume home/c1 q; elect; restore-volume home/c1 r; fail-over home/c1 p; delete-claim home/c1; restore p monday",
+}
 
 func TestSequences(t *testing.T) {
 	if text := os.Getenv("SKIFF_MISTAKES_REPLAY"); text != "" {
-		steps, err := model.Parse(text)
-		if err != nil {
-			t.Fatalf("SKIFF_MISTAKES_REPLAY: %v", err)
-		}
-		check(t, steps, new(atomic.Bool))
+		check(t, parse(t, text), new(atomic.Bool))
 		return
 	}
 	only, err := regexp.Compile(os.Getenv("SKIFF_MISTAKES_ONLY"))
@@ -39,19 +40,34 @@ func TestSequences(t *testing.T) {
 		t.Fatalf("SKIFF_MISTAKES_ONLY: %v", err)
 	}
 	var shrunk atomic.Bool
-	for _, seed := range seeds(t) {
-		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
+	start := func(name string, steps model.Sequence) {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			check(t, model.Draw(seed, length, only), &shrunk)
+			check(t, steps, &shrunk)
 		})
+	}
+	drawn := seeds(t)
+	for _, seed := range drawn {
+		start(fmt.Sprint("seed-", seed), model.Draw(seed, length, only))
+	}
+	for i := 0; drawn == nil && i < len(usual); i++ {
+		start(fmt.Sprint("usual-", i), parse(t, usual[i]))
 	}
 }
 
-// seeds returns the usual ones, or SKIFF_MISTAKES seeds from SKIFF_MISTAKES_SEED, which is random by default.
+func parse(t *testing.T, text string) model.Sequence {
+	steps, err := model.Parse(text)
+	if err != nil {
+		t.Fatalf("%q: %v", text, err)
+	}
+	return steps
+}
+
+// seeds returns SKIFF_MISTAKES seeds from SKIFF_MISTAKES_SEED, which is random by default, and none without both.
 func seeds(t *testing.T) (all []uint64) {
 	count, first := os.Getenv("SKIFF_MISTAKES"), os.Getenv("SKIFF_MISTAKES_SEED")
 	if count == "" && first == "" {
-		return usual
+		return nil
 	}
 	n, err := strconv.ParseUint(cmp.Or(count, "1"), 10, 16)
 	if err != nil {
@@ -108,18 +124,17 @@ func shrinkTime(t *testing.T) time.Duration {
 	return limit
 }
 
-// TestUsualSeeds checks that each change is tested with the steps that matter most. If it fails after
-// a change of the model, choose other seeds.
-func TestUsualSeeds(t *testing.T) {
+// TestUsual checks that each change is tested with the steps that matter most.
+func TestUsual(t *testing.T) {
 	var drawn []string
-	for _, seed := range usual {
-		for _, s := range model.Draw(seed, length, nil) {
+	for _, text := range usual {
+		for _, s := range parse(t, text) {
 			drawn = append(drawn, s.Verb)
 		}
 	}
 	for _, verb := range []string{
 		"append", "edit", "move", "remove", "delete-claim", "delete-namespace", "undelete", "restart", "kill", "elect",
-		"backup", "restore", "recover", "split", "promote", "demote", "rejoin", "uninstall", "install",
+		"backup", "restore", "recover", "split", "promote", "demote", "rejoin", "uninstall", "install", "move-volume", "restore-volume", "fail-over",
 	} {
 		if !slices.Contains(drawn, verb) {
 			t.Errorf("no usual sequence has the step %s", verb)

@@ -141,6 +141,9 @@ func (c *cluster) undelete(s model.Step) {
 	const rule = "a volume without a claim can be undeleted"
 	v, server, fate := c.volumes[s.App], c.server(), c.world.Volumes[s.App].Fate
 	c.eventually(rule, func() error {
+		if err := c.followMove(v, c.world.Volumes[s.App].Node); err != nil {
+			return err
+		}
 		state, err := listedAs(server, v)
 		switch {
 		case err != nil:

@@ -12,7 +12,35 @@ export interface LocalVolume {
   expires?: string;
   bytes?: number;
   noTrash?: boolean;
+  /** See volumedata.Status. */
+  data?: {
+    backup?: Work & { latest?: Saved; growth?: number; requested?: number; answered?: number };
+    standby?: { time?: string; error?: string };
+    transfer?: Transfer;
+    last?: Transfer;
+  };
 }
+
+interface Work {
+  progress?: { bytes: number };
+  error?: string;
+}
+
+interface Transfer extends Work {
+  kind: string;
+  to: { node: string };
+  ended?: string;
+}
+
+export interface Saved {
+  id: string;
+  time: string;
+  bytes: number;
+  consistency: string;
+}
+
+export const volumesPath = "/skiff/v1/volumes/";
+export const claimOf = (v: LocalVolume) => `${v.namespace}/${v.claim}`;
 
 export type Fate = "stays" | "empty" | "retained" | "trash" | "erased" | "provisioner" | "unknown";
 

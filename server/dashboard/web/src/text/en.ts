@@ -201,6 +201,31 @@ export const en = {
     noneWith: (selector: string) => `none has ${selector}`,
     reclaim: (deleted: boolean): string => (deleted ? "deleted with its PVC" : "outlives its PVC"),
   },
+  volumeData: {
+    title: "Backups and standbys",
+    summary: (text: string) => `Backups: ${text}.`,
+    backup: "Backup",
+    standby: "Standby",
+    growth: "Per day",
+    none: "none",
+    failed: "Failed",
+    backingUp: "backing up",
+    transfer: (kind: string, node: string) => `${kind} to ${node}`,
+    orders: {
+      backup: { label: "Back up", question: (claim: string) => `Back up ${claim} now?` },
+      restore: {
+        label: "Restore",
+        question: (claim: string) => `Restart the pods of ${claim} with this backup? Its present data goes to the trash.`,
+      },
+      move: { label: "Move", question: (claim: string) => `Move ${claim}? Its pods restart on the new node.` },
+      failover: {
+        label: "Fail over",
+        question: (claim: string) =>
+          `Start the pods of ${claim} on its standby? If its node is lost, they lack what was written since the last copy.`,
+      },
+      cancel: { label: "Call off", question: (claim: string) => `Call this off? ${claim} keeps the data that it had before.` },
+    },
+  },
   volumes: {
     kind: "Local volumes",
     trash: "Trash",

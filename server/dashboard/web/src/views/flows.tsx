@@ -8,7 +8,7 @@ import { namespace } from "../settings";
 import { useStore } from "../store";
 import { t } from "../text";
 import { Card, Heading, Link, Nothing, Search } from "../ui/parts";
-import { Trash } from "./volumes";
+import { LocalVolumes } from "./volumes";
 
 export function Network() {
   const query = { namespace: useStore(namespace) };
@@ -35,7 +35,7 @@ export function Storage() {
   return (
     <>
       <Flows title={t.sections.storage} about={t.flows.data} flows={flows} list={{ ...claims, loaded }} />
-      <Trash />
+      <LocalVolumes />
     </>
   );
 }

@@ -5,18 +5,18 @@ import type { Obj } from "../api/types";
 import { useList } from "../api/watch";
 import { bytes, dateTime, quantity } from "../model/format";
 import type { Problem } from "../model/problems";
-import { claimNamespace, fatesOf, type LocalVolume } from "../model/volumes";
+import { claimNamespace, claimOf, fatesOf, type LocalVolume, volumesPath as path } from "../model/volumes";
 import { namespace } from "../settings";
 import { pause, useStore } from "../store";
 import { t } from "../text";
 import { Action } from "../ui/dialog";
 import { Card, Empty, Notice } from "../ui/parts";
 import { type Column, Table } from "../ui/table";
-
-const path = "/skiff/v1/volumes/";
+import { VolumeData } from "./backups";
 
 interface Report {
   volumes: LocalVolume[];
+  backups?: string;
   unasked?: Record<string, string>;
   problems: { problem: string; whatToDo: string }[];
 }
@@ -36,7 +36,6 @@ export function useVolumeProblems(): Problem[] | undefined {
   return value?.problems.map((p) => ({ tone: "warn", what: `${p.problem}:`, advice: p.whatToDo, about }));
 }
 
-const claimOf = (v: LocalVolume) => `${v.namespace}/${v.claim}`;
 const order = ({ node, name }: LocalVolume) => ({ node, name });
 
 /** The server takes one step at a time, and says what it waits for. */
@@ -105,8 +104,8 @@ const unclaimedColumns: Column<LocalVolume>[] = [
   ordersColumn,
 ];
 
-/** The local volumes that no claim has: those in the trash, and those that are orphaned or released. */
-export function Trash() {
+/** The local volumes: those of claims, those that are orphaned or released, and those in the trash. */
+export function LocalVolumes() {
   const { allowed, value, error } = useReport(3000);
   const only = useStore(namespace);
   if (!allowed) return null;
@@ -114,8 +113,10 @@ export function Trash() {
     value?.volumes.filter((v) => states.includes(v.state) && (!only || v.namespace === only)) ?? [];
   const [trash, unclaimed, unasked] = [having("Deleted"), having("Orphaned", "Released"), Object.keys(value?.unasked ?? {})];
   const id = (v: LocalVolume) => `${v.node}/${v.name}`;
+  const claimed = having("Bound", "Missing", "Unknown");
   return (
     <>
+      {claimed.length > 0 && <VolumeData volumes={claimed} summary={value?.backups} />}
       {unclaimed.length > 0 && (
         <Card title={t.volumes.unclaimed}>
           <Table label={t.volumes.unclaimed} columns={unclaimedColumns} items={unclaimed} id={id} />

@@ -1,0 +1,173 @@
+package volumeadmin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
+	"skiff/server/backup"
+)
+
+// A backup or a standby is overdue after two intervals and this much.
+const backupGrace, standbyGrace = 10 * time.Minute, time.Minute
+
+// backupOptions returns those of the cluster, nil if no server has backup-to.
+func (s *Server) backupOptions(ctx context.Context) (options *backup.VolumeOptions, err error) {
+	targets, err := s.Repositories.Targets(ctx)
+	for _, t := range targets {
+		options = cmp.Or(options, t.Volumes)
+	}
+	return options, err
+}
+
+// wayBack says how a claim gets data again if its own is lost.
+func wayBack(claim string, s volumedata.Status) string {
+	switch standby, saved := s.Standby.Time, s.Backup.Latest.Time; {
+	case standby.After(saved):
+		return fmt.Sprintf("if the data is lost, go on with the standby of %s: skiff volume failover %s", ago(standby), claim)
+	case !saved.IsZero():
+		return fmt.Sprintf("if the data is lost, go on with the backup of %s: skiff volume restore %s", ago(saved), claim)
+	}
+	return "if the data is lost, look for a backup: skiff volume backups " + claim
+}
+
+func ago(t time.Time) string { return duration.HumanDuration(max(time.Since(t), 0)) + " ago" }
+
+// addProtection adds the state of backups and standbys to a report. options may be nil. reachable tells that of a node with backups.
+func (r *Report) addProtection(o objects, classes []storagev1.StorageClass, options *backup.VolumeOptions, reachable func(string) bool) {
+	var saved, unsaved, sameDisk []string
+	for i := range r.Volumes {
+		v := &r.Volumes[i]
+		pv, claim := o.after[v.Name], o.claims[v.ClaimKey()]
+		if pv == nil || claim == nil || claim.Spec.VolumeName != v.Name || v.State == Deleted || volumeapi.IsEphemeral(claim) {
+			continue
+		}
+		var parameters map[string]string
+		var missing error
+		if i := slices.IndexFunc(classes, func(c storagev1.StorageClass) bool { return c.Name == pv.Spec.StorageClassName }); i >= 0 {
+			parameters = classes[i].Parameters
+		} else if pv.Spec.StorageClassName != "" && (options != nil || v.Data.Standby.Node != "") {
+			missing = fmt.Errorf("its StorageClass %s does not exist", pv.Spec.StorageClassName)
+		}
+		policy, invalid := volumedata.PolicyOf(parameters, claim.Annotations)
+		c := protection{Volume: v, Policy: policy, created: pv.CreationTimestamp.Time}
+		if v.Protected, invalid = !policy.NoBackup, cmp.Or(invalid, missing); invalid != nil {
+			c.add("correct it; until then, no old backup is removed", "has an invalid setting: %v", invalid)
+		}
+		if at, onNode := backup.OnNode(v.Data.Backup.Latest.Target); onNode && v.Protected && options != nil && !reachable(at.Node) {
+			c.overdue = true
+			c.add("bring it back, or change backup-to", "has its backups on node %s, which does not answer or has left the cluster", at.Node)
+		}
+		c.check(options)
+		switch r.Problems = append(r.Problems, c.problems...); {
+		case policy.NoBackup:
+		case options == nil || v.Data.Backup.Latest.Time.IsZero() || c.overdue:
+			unsaved = append(unsaved, v.ClaimKey())
+		case v.Data.Backup.SameDisk:
+			sameDisk = append(sameDisk, v.ClaimKey())
+		default:
+			saved = append(saved, v.ClaimKey())
+		}
+	}
+	r.Backups = summarize(options != nil, len(saved), unsaved, sameDisk)
+	if len(sameDisk) > 0 {
+		r.Problems = append(r.Problems, volumeapi.Problem{
+			What: "all backups of PVC " + some(sameDisk) + " are on the disk that they protect", Do: "set backup-to to another disk, another node (node://NAME) or a bucket",
+		})
+	}
+}
+
+func summarize(configured bool, saved int, unsaved, sameDisk []string) string {
+	switch all := saved + len(unsaved) + len(sameDisk); {
+	case !configured && all > 0:
+		return "none of PVC " + some(unsaved) + ", and those of the cluster are on the disk that they protect: set backup-to"
+	case len(unsaved) > 0:
+		return fmt.Sprintf("%d of %d volumes; no recent one of PVC %s", all-len(unsaved), all, some(unsaved))
+	case all > 0:
+		return fmt.Sprintf("%d of %[1]d volumes", all)
+	}
+	return ""
+}
+
+func some(names []string) string {
+	if len(names) > maxProblems {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxProblems], ", "), len(names)-maxProblems)
+	}
+	return strings.Join(names, ", ")
+}
+
+// protection finds what is wrong with the copies of one volume.
+type protection struct {
+	*Volume
+	volumedata.Policy
+	created  time.Time
+	overdue  bool
+	problems []volumeapi.Problem
+}
+
+func (c *protection) add(do, format string, args ...any) {
+	c.problems = append(c.problems, volumeapi.Problem{What: "PVC " + c.ClaimKey() + " " + fmt.Sprintf(format, args...), Do: do})
+}
+
+func (c *protection) check(options *backup.VolumeOptions) {
+	s, claim := c.Data, c.ClaimKey()
+	switch t := s.Transfer; {
+	case t.Error != "":
+		c.add("it is tried again; or restore another backup, or run: skiff volume cancel "+claim, "is waiting for the %s, which fails: %s", t, t.Error)
+	case t.Empty || t.ID != "" && c.State != State(corev1.VolumeBound):
+		c.add("wait; `skiff volume list` shows how far it is", "is waiting for the %s", t)
+	case s.Elsewhere != "":
+		c.add(fmt.Sprintf("compare them, and if that one is right: skiff volume failover %s --node %s; otherwise rename its directory, and restart skiff there", claim, s.Elsewhere),
+			"belongs on node %s, but node %s says that it has its data too, as after a restore of the cluster to a time before a move", c.Node, s.Elsewhere)
+	case c.State == Unknown && (options != nil || !s.Standby.Time.IsZero()):
+		c.add("bring the node back or, "+wayBack(claim, s), "is on node %s, which does not answer or lacks a disk", c.Node)
+	case c.State != Missing:
+		c.checkStandby()
+		switch {
+		case c.NoBackup || c.overdue:
+		case options != nil:
+			c.checkBackup(cmp.Or(c.Interval, options.Interval))
+		case !s.Backup.Latest.Time.IsZero():
+			c.add("set it again, or annotate the PVC with "+volumedata.Prefix+"backup=false", "is no longer backed up, because no server has backup-to")
+		}
+	}
+}
+
+func (c *protection) checkBackup(interval time.Duration) {
+	b, retry := c.Data.Backup, "skiff volume backup "+c.ClaimKey()
+	last := "has no backup"
+	if !b.Latest.Time.IsZero() {
+		last = "was last backed up " + ago(b.Latest.Time)
+	}
+	switch c.overdue = interval > 0 && time.Since(cmp.Or(b.Latest.Time, c.created.Add(-2*interval))) > 2*interval+backupGrace; {
+	case b.Error != "":
+		c.add("correct that, and run: "+retry, "%s, and the last attempt has failed: %s", last, b.Error)
+	case c.overdue:
+		c.add(retry, "%s", last)
+	case b.Warning != "":
+		c.add(fmt.Sprintf("raise its annotation %smax-freeze, or use XFS or Btrfs; set it to 0 if a hook makes a dump", volumedata.Prefix), "has a backup that may not be consistent: %s", b.Warning)
+	}
+	if b.Damage != "" {
+		c.add("check that disk, and run: "+retry+" --verify", "has had damaged backups: %s", b.Damage)
+	}
+}
+
+func (c *protection) checkStandby() {
+	s, do := c.Data.Standby, "it is tried again; see: skiff kubectl describe pvc -n "+c.Namespace+" "+c.Claim
+	switch {
+	case !c.Standby:
+	case s.Time.IsZero():
+		c.add(do, "has no standby yet: %s", cmp.Or(s.Error, "it is being copied"))
+	case s.Error != "" || time.Since(s.Time) > 2*c.StandbyInterval+standbyGrace:
+		c.add(do, "has a standby of %s on node %s: %s", ago(s.Time), s.Node, cmp.Or(s.Error, "copying takes longer than its interval"))
+	}
+}
