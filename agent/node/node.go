@@ -32,6 +32,7 @@ import (
 	"skiff/internal/kube/defaults"
 	"skiff/internal/kube/informers"
 	"skiff/internal/programs"
+	"skiff/internal/protocol/permit"
 	"skiff/proxy"
 	"skiff/proxy/ingress"
 	"skiff/proxy/netpol"
@@ -187,7 +188,7 @@ func (n *Node) newKubelet(rt *Runtime, imagesChanged <-chan struct{}, onReady fu
 		cfg.Options.SeccompDefault = false
 	}
 	deps.BackupProgram, deps.FenceProgram = programs.OnDemand(n.cfg.DataDir, programs.Backup), programs.OnDemand(n.cfg.DataDir, programs.Fence)
-	deps.PermitDir = filepath.Join(in.RunDir(), "permits")
+	deps.PermitDir = permit.Dir(in.RunDir())
 	imported := &importer{Daemon: rt.daemon}
 	if rt.daemon != nil {
 		deps.ImagesChanged, deps.ImportedImages = imagesChanged, imported

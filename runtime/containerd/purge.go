@@ -17,6 +17,7 @@ import (
 
 	"skiff/internal/files/rmtree"
 	"skiff/internal/host/mounts"
+	"skiff/internal/protocol/permit"
 	"skiff/runtime/cni"
 )
 
@@ -57,6 +58,7 @@ func Purge(ctx context.Context, c PurgeConfig) error {
 		unmount(c),
 		removeCgroups(c.cgroups),
 	}
+	permit.AwaitExit(c.Run)
 	if c.Network.Bridge != "" {
 		errs = append(errs, c.Network.Remove(), removeCNICache(c.Network.Network))
 	}

@@ -3,6 +3,8 @@
 package permit
 
 import (
+	"os"
+	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,4 +27,20 @@ func Now() time.Duration {
 	var t unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &t) // all kernels have it
 	return time.Duration(t.Nano())
+}
+
+// Dir returns the directory of the permits in an instance's directory for runtime state.
+func Dir(runDir string) string { return filepath.Join(runDir, "permits") }
+
+// AwaitExit waits a moment for the program, which exits by itself when the cgroups of its pods are gone.
+func AwaitExit(runDir string) {
+	dir, err := os.Open(Dir(runDir))
+	if err != nil {
+		return
+	}
+	defer dir.Close()
+	const period = 50 * time.Millisecond
+	for i := 0; i < 60 && unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil; i++ {
+		time.Sleep(period)
+	}
 }
