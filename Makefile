@@ -230,9 +230,9 @@ bench: build ## benchmark the store, API server, proxy, startup and pods on this
 	go test -run XXX -bench 'PodDelete|Deployment' -benchtime 5x ./test/bench
 
 .PHONY: bench-backup
-bench-backup: ## compare backups and restores of volumes with the restic in PATH; needs GNU time and 20 GB, takes 15 minutes
+bench-backup: ## compare backups and restores of volumes with the restic in PATH; needs GNU time and 20 GB, takes up to an hour
 	go build -o bin/skiff-backup ./internal/programs/backup
-	go test -run XXX -bench 'BesideRestic/($(PART))' -benchtime 1x -timeout 60m ./internal/programs/backup
+	go test -run XXX -bench 'BesideRestic/($(PART))' -benchtime 1x -v -timeout 2h ./internal/programs/backup
 
 .PHONY: bench-raftlog
 bench-raftlog: ## compare the Raft log with raft-boltdb and raft-wal, for docs/internals/adr/0025; takes 10 minutes

@@ -31,7 +31,7 @@ func TestDashboard(t *testing.T) {
 	t.Parallel()
 	h := host.New(t, host.Config{})
 	browser := inBrowser(t, h, "browser.test.js")
-	h.Start(append(signInIssuer(t, h), "--anonymous-auth=true")...)
+	h.Start(append(signInIssuer(t, h), "--anonymous-auth=true", "--backup-to", t.TempDir(), "--volume-backup-interval", "0")...)
 	h.ImportBox()
 	h.Kubectl("apply", "-f", sure(filepath.Abs("testdata/dashboard/home.yaml")))
 	h.Kubectl("-n", "home", "rollout", "status", "deployment/wiki", "deployment/photos", "--timeout=90s")

@@ -238,6 +238,18 @@ describe("the dashboard", () => {
     assert.equal(kubectl("get pvc photos -o jsonpath={.status.phase}"), "Bound");
   });
 
+  it("backs up and restores a volume", async () => {
+    await go("storage");
+    await press("Back up");
+    await confirm("Back up");
+    await see(/Backups: 1 of/);
+    await look("backups");
+    await press("Restore");
+    await page.getByRole("dialog").locator("option").waitFor({ state: "attached" });
+    await confirm("Restore");
+    kubectl("wait --for create events --field-selector reason=Transferred --timeout 1m");
+  });
+
   it("shows charts and manifests that fail", async () => {
     await go("");
     const chart = "{apiVersion: helm.cattle.io/v1, kind: HelmChart, metadata: {name: shop}, spec: {chartContent: AAAA}}";
