@@ -17,7 +17,6 @@ var supported = map[target]string{
 	{"", "events", ""}:                                                        "users read them",
 	{"", "limitranges", ""}:                                                   "",
 	{"", "namespaces", ""}:                                                    "",
-	{"", "nodes", ""}:                                                         "",
 	{"", "persistentvolumeclaims", ""}:                                        "",
 	{"", "resourcequotas", ""}:                                                "",
 	{"", "secrets", ""}:                                                       "pods and programs read them",
@@ -91,7 +90,7 @@ func TestUnsupportedResourcesAreNotWatched(t *testing.T) {
 	exceptions := map[string]bool{
 		"pods": true, "replicationcontrollers": true, "daemonsets": true, "deployments": true, "replicasets": true, "statefulsets": true,
 		"cronjobs": true, "jobs": true, "services": true, "certificatesigningrequests": true, "persistentvolumes": true,
-		"ingresses": true, "networkpolicies": true,
+		"ingresses": true, "networkpolicies": true, "nodes": true,
 	}
 	factory := reflect.TypeFor[informers.Factory]()
 	for i := range factory.NumMethod() {
