@@ -57,7 +57,7 @@ func TestTutorial(t *testing.T) {
 		}
 	}
 	first.must("skiff", "backup", "verify", "/root/cluster.skiff")
-	if data := first.must("tar", "-xzOf", "/root/volumes.tar.gz"); !strings.Contains(data, "buy milk") {
+	if data := first.must("skiff", "volume", "restore", "default/notes", "--file", "notes.json"); !strings.Contains(data, "buy milk") {
 		t.Errorf("the backup of the volumes lacks the note: %q", data)
 	}
 }
