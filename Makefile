@@ -184,9 +184,9 @@ fuzz: ## run each fuzz test for a minute
 	done
 
 .PHONY: test-s3
-test-s3: ## test backups to a bucket on a real S3 server, which is built first
+test-s3: root build ## test backups to a bucket on a real S3 server, which is built first; needs root
 	@scripts/peers versitygw
-	go test -count=1 -run Bucket -v ./server/backup
+	go test -count=1 -run Bucket -v ./server/backup ./test/e2e
 
 .PHONY: oracle
 oracle: ## compare validation, patches, apply, custom resources, admission and scheduling with upstream's code; TEST=TestObjects/pods and SKIP select tests
