@@ -23,4 +23,4 @@ spec:
           properties:
             deletionPolicy: {type: string, enum: [Delete, Retain]}
             driver: {type: string}
-            parameters: {type: object, additionalProperties: {type: string}}
+            parameters: {type: object, maxProperties: 512, additionalProperties: {type: string}}
