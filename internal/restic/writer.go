@@ -14,8 +14,12 @@ import (
 )
 
 const (
-	// packSize is the size in bytes that only packs with a single blob exceed. A Writer has up to three in memory.
+	// packSize is the size in bytes that only packs with a single blob exceed. A Writer has up to four in memory.
 	packSize = 4 << 20
+	// uploads is the number of packs that are stored at a time. Most of an upload is waiting for the disk or the network.
+	uploads = 2
+	// batchSize is how many bytes of small blobs a compressor gets at once. Waking it takes longer than compressing one.
+	batchSize = 64 << 10
 	// maxEntries is the number of blobs at which a pack, or an index file, is full.
 	maxEntries = 5000
 	// compressors is the number of blobs that are compressed at a time, each with a window of this many bytes.
@@ -28,19 +32,29 @@ type Writer struct {
 	ctx     context.Context
 	fail    context.CancelCauseFunc
 	encoder *zstd.Encoder
-	// idle has the buffers of the compressors that are free, and spare one for a pack while no upload runs.
-	idle  chan *Buffer
+	// idle has the buffers of the compressors that are free, and spare those of the uploads.
+	idle  chan *batch
 	spare chan []byte
 	busy  sync.WaitGroup
+	// next has the blobs that no compressor has yet, nil if there are none.
+	next *batch
 	// pending has the handles of the blobs that are not in the index yet.
 	pending sync.Map
 	added   atomic.Int64
 
 	packing     sync.Mutex
 	data, trees openPack
-	// listing is the next index file. It belongs to whoever has taken spare.
+
+	// listing is the next index file.
+	lists   sync.Mutex
 	listing indexFile
 	listed  int
+}
+
+// batch has the content of blobs, one after the other.
+type batch struct {
+	Buffer
+	blobs []entry
 }
 
 type openPack struct {
@@ -50,12 +64,14 @@ type openPack struct {
 
 // NewWriter returns a Writer that works until ctx ends.
 func (b *Blobs) NewWriter(ctx context.Context) *Writer {
-	w := &Writer{Blobs: b, idle: make(chan *Buffer, compressors), spare: make(chan []byte, 1), encoder: newEncoder(nil, compressors)}
+	w := &Writer{Blobs: b, idle: make(chan *batch, compressors), spare: make(chan []byte, uploads), encoder: newEncoder(nil, compressors)}
 	w.ctx, w.fail = context.WithCancelCause(ctx)
 	for range compressors {
-		w.idle <- &Buffer{}
+		w.idle <- &batch{}
 	}
-	w.spare <- nil
+	for range uploads {
+		w.spare <- nil
+	}
 	return w
 }
 
@@ -83,17 +99,32 @@ func (w *Writer) Save(t Type, content []byte) (ID, error) {
 		return h.ID, context.Cause(w.ctx)
 	}
 	w.pending.Store(h, nil)
-	buf := <-w.idle
-	buf.plain = append(buf.plain[:0], content...)
-	w.busy.Go(func() {
-		if buf.stored = w.encoder.EncodeAll(buf.plain, buf.stored[:0]); len(buf.stored) < len(buf.plain) {
-			w.pack(entry{Handle: h, Uncompressed: uint32(len(buf.plain))}, buf.stored)
-		} else {
-			w.pack(entry{Handle: h}, buf.plain)
-		}
-		w.idle <- buf
-	})
+	if w.next == nil {
+		w.next = <-w.idle
+	}
+	w.next.plain, w.next.blobs = append(w.next.plain, content...), append(w.next.blobs, entry{Handle: h, Uncompressed: uint32(len(content))})
+	if len(w.next.plain) >= batchSize {
+		w.compressNext()
+	}
 	return h.ID, nil
+}
+
+func (w *Writer) compressNext() {
+	b := w.next
+	w.next = nil
+	w.busy.Go(func() {
+		rest := b.plain
+		for _, e := range b.blobs {
+			plain := rest[:e.Uncompressed]
+			if b.stored, rest = w.encoder.EncodeAll(plain, b.stored[:0]), rest[len(plain):]; len(b.stored) < len(plain) {
+				w.pack(e, b.stored)
+			} else {
+				w.pack(entry{Handle: e.Handle}, plain)
+			}
+		}
+		b.plain, b.blobs = b.plain[:0], b.blobs[:0]
+		w.idle <- b
+	})
 }
 
 // pack encrypts a blob into the open pack of its type.
@@ -114,7 +145,7 @@ func (w *Writer) pack(e entry, stored []byte) {
 	p.content, p.entries = w.repo.Key.Seal(p.content, stored), append(p.entries, e)
 }
 
-// finish starts the upload of a pack, when the previous one has ended.
+// finish starts the upload of a pack, when an earlier one has ended.
 func (w *Writer) finish(p *openPack) {
 	if len(p.entries) == 0 {
 		return
@@ -124,10 +155,10 @@ func (w *Writer) finish(p *openPack) {
 		header = e.appendTo(header)
 	}
 	content := binary.LittleEndian.AppendUint32(w.repo.Key.Seal(p.content, header), uint32(len(header)+overhead))
-	full := packed{Hash(content), p.entries}
+	entries := p.entries
 	*p = openPack{content: <-w.spare}
 	w.busy.Go(func() {
-		if err := w.upload(full, content); err != nil {
+		if err := w.upload(packed{Hash(content), entries}, content); err != nil {
 			w.fail(err)
 		}
 		w.spare <- content[:0]
@@ -150,6 +181,8 @@ func (w *Writer) upload(p packed, content []byte) error {
 
 // list adds a pack to the next index file.
 func (w *Writer) list(p packed) error {
+	w.lists.Lock()
+	defer w.lists.Unlock()
 	if w.listing.Packs, w.listed = append(w.listing.Packs, p), w.listed+len(p.Blobs); w.listed < maxEntries {
 		return nil
 	}
@@ -169,6 +202,9 @@ func (w *Writer) writeIndexFile() error {
 
 // Flush returns when all blobs are stored, can be read, and are in index files.
 func (w *Writer) Flush() error {
+	if w.next != nil {
+		w.compressNext()
+	}
 	w.busy.Wait()
 	w.finish(&w.data)
 	w.finish(&w.trees)
