@@ -93,6 +93,7 @@ func adminConfig(c *cli.Context) (*rest.Config, error) {
 	case err != nil:
 		return nil, fmt.Errorf("kubeconfig: %w", err)
 	}
+	cfg.QPS, cfg.Burst = 100, 100 // at client-go's five a second, a command for each of 2,000 volumes takes seven minutes
 	cfg.WarningHandler = rest.NewWarningWriter(c.App.ErrWriter, rest.WarningWriterOptions{Deduplicate: true})
 	return cfg, nil
 }
