@@ -79,10 +79,13 @@ func holdings(t *testing.T, h *host.Host) map[string]int {
 	du := func(unit string) int {
 		return number(h.Run("du", "-sc", unit, h.DataDir, instance.Of(h.DataDir).RunDir()).Stdout, `(\d+)\s+total`)
 	}
+	anonymous, metrics := memory(t, h.PID(), "RssAnon"), h.Kubectl("get", "--raw", "/metrics")
+	// These tell a leak from fragmentation.
+	t.Log(regexp.MustCompile(`(?m)^go_memstats_(heap_alloc|heap_inuse|stack_sys|gc_sys|mspan_sys)_bytes .*`).FindAllString(metrics, -1))
 	return map[string]int{
-		"anonymous KiB":           memory(t, h.PID(), "RssAnon"),
+		"anonymous KiB":           anonymous,
 		"descriptors":             len(sure(os.ReadDir(fmt.Sprintf("/proc/%d/fd", h.PID())))),
-		"goroutines":              number(h.Kubectl("get", "--raw", "/metrics"), `\ngo_goroutines (\d+)`),
+		"goroutines":              number(metrics, `\ngo_goroutines (\d+)`),
 		"links, routes and rules": len(h.State()),
 		"files":                   du("--inodes"),
 		"disk KiB":                du("-k"),
