@@ -49,7 +49,7 @@ func (c *call) watch() error {
 			return err
 		}
 	}
-	s.until = time.Now().Add(watchTime(opts))
+	s.until = time.Now().Add(c.watchTime(opts))
 	ctx, cancel := context.WithDeadline(c.ctx, s.until)
 	defer cancel()
 	if err := c.openEvents(ctx, s, &opts); err != nil {
@@ -101,7 +101,12 @@ func (c *call) openEvents(ctx context.Context, s *stream, opts *listOptions) (er
 	return nil
 }
 
-func watchTime(opts listOptions) time.Duration {
+func (c *call) watchTime(opts listOptions) time.Duration {
+	// An informer of this process has no connection that could die. If it watched anew during a burst of work, its
+	// objects would keep the pages of that burst in use.
+	if !c.remote && opts.AllowWatchBookmarks {
+		return 100 * 365 * 24 * time.Hour
+	}
 	if t := opts.TimeoutSeconds; t != nil && *t > 0 {
 		return seconds.Duration(*t)
 	}

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -59,19 +60,27 @@ type usageKey struct {
 	namespace string
 }
 
-// maxUsages is how many are kept, because those of deleted namespaces stay.
-const maxUsages = 30_000
-
-func (r *Registry) usageOf(key usageKey) *usage {
+func (r *Registry) usageOf(ctx context.Context, key usageKey) *usage {
 	r.usagesMu.Lock()
 	defer r.usagesMu.Unlock()
 	if r.usages[key] == nil {
-		if r.usages == nil || len(r.usages) >= maxUsages {
-			r.usages = map[usageKey]*usage{}
+		if len(r.usages) >= r.usagesLimit {
+			r.forgetDeletedNamespaces(ctx)
 		}
 		r.usages[key] = &usage{}
 	}
 	return r.usages[key]
+}
+
+// forgetDeletedNamespaces runs whenever the usages have doubled, because another server may have deleted a namespace.
+func (r *Registry) forgetDeletedNamespaces(ctx context.Context) {
+	kept := map[usageKey]*usage{}
+	for key, u := range r.usages {
+		if _, _, err := r.backend.Get(ctx, Key(corev1.Resource("namespaces"), "", key.namespace), store.ReadOptions{Stale: true}); !errors.Is(err, store.ErrNotFound) {
+			kept[key] = u
+		}
+	}
+	r.usages, r.usagesLimit = kept, 2*len(kept)+32
 }
 
 // charge charges the namespace for replacing before, nil for a new object, with value. The caller calls done
@@ -98,7 +107,7 @@ func (s *Store) charge(ctx context.Context, obj Object, value, before []byte, h 
 	if before != nil {
 		limit += limit / 4
 	}
-	u := s.reg.usageOf(usageKey{a, namespace})
+	u := s.reg.usageOf(ctx, usageKey{a, namespace})
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	exceeded := func() bool { return limited && u.stored+u.admitted+growth > limit }

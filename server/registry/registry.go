@@ -24,6 +24,8 @@ type Registry struct {
 	allowances []Allowance
 	usagesMu   sync.Mutex
 	usages     map[usageKey]*usage
+	// usagesLimit is the number at which those of deleted namespaces are dropped.
+	usagesLimit int
 }
 
 // NewRegistry returns a registry of resources. now is the clock for creation and deletion

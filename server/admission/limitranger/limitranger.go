@@ -16,7 +16,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/cache"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
-	"skiff/internal/host/memory"
 	"skiff/server/admission"
 )
 
@@ -25,22 +24,19 @@ type Plugin struct {
 	lister corelisters.LimitRangeLister
 	live   Live
 	// without has the namespaces that had no limit ranges when they were last read with live.
-	without *cache.LRUExpireCache
+	without *cache.Expiring
 }
 
 // Live returns the limit ranges of a namespace from the API server.
 type Live func(ctx context.Context, namespace string) ([]corev1.LimitRange, error)
 
-const (
-	// An empty cache may be behind: the server has just started, or a namespace was created together
-	// with its limit range and its pods. Like upstream, the plugin checks that once per liveInterval.
-	liveInterval  = 30 * time.Second
-	maxNamespaces = 1000
-)
+// An empty cache may be behind: the server has just started, or a namespace was created together
+// with its limit range and its pods. Like upstream, the plugin checks that once per liveInterval.
+const liveInterval = 30 * time.Second
 
 // New returns the plugin.
 func New(lister corelisters.LimitRangeLister, live Live) *Plugin {
-	return &Plugin{lister, live, cache.NewLRUExpireCache(memory.Scale(maxNamespaces))}
+	return &Plugin{lister, live, cache.NewExpiring()}
 }
 
 // Name implements admission.Plugin.
@@ -136,7 +132,7 @@ func (p *Plugin) ranges(ctx context.Context, a *admission.Attributes) ([]*corev1
 			return nil, fmt.Errorf("read the limit ranges of namespace %s: %w", a.Namespace, err)
 		}
 		if len(items) == 0 {
-			p.without.Add(a.Namespace, nil, liveInterval)
+			p.without.Set(a.Namespace, nil, liveInterval)
 		}
 		for i := range items {
 			list = append(list, &items[i])
