@@ -124,6 +124,11 @@ soak: build ## create and delete COUNT=20000 pods, and check that the server hol
 test-volumes: build ## fail volumes over and move them under hangs, kills, partitions and power cuts, and measure the pauses; needs root
 	SKIFF_VOLUMES=1 go test ./test/e2e -count=1 -run 'TestVolume(Failover|MoveInterrupted)' -v -timeout 30m
 
+.PHONY: test-problems
+test-problems: build ## cause faults, and check that status, the dashboard and a webhook name the same causes; needs root
+	@scripts/deps --browser
+	SKIFF_PROBLEMS=1 go test ./test/e2e -count=1 -run TestProblems -v -timeout 30m
+
 .PHONY: test-kill
 test-kill: build ## kill an agent, a server and the helpers of their containers 24 times while pods are created and deleted; needs root
 	SKIFF_KILL_ROUNDS=24 go test ./test/e2e -count=1 -run 'TestKilled(Helpers)?$$' -v -timeout 30m

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -23,6 +24,7 @@ import (
 	"skiff/internal/host/wallclock"
 	"skiff/internal/kube/informers"
 	"skiff/internal/protocol/clusterinfo"
+	"skiff/internal/protocol/health"
 )
 
 // Agent runs a node that joins a cluster served by another box.
@@ -39,6 +41,7 @@ type Agent struct {
 	latest clusterinfo.Info
 	// store caches API objects for when no server can be reached.
 	store     *offline.Store
+	client    kubernetes.Interface
 	informers informers.Factory
 	addresses *node.Addresses
 	node      *node.Node
@@ -173,7 +176,7 @@ func (a *Agent) wire() (err error) {
 	if err != nil {
 		return fmt.Errorf("create the agent's API client: %w", err)
 	}
-	a.informers = a.store.Factory(client, a.cfg.NodeName)
+	a.client, a.informers = client, a.store.Factory(client, a.cfg.NodeName)
 	cfg := a.cfg.nodeConfig(ips, a.info)
 	cfg.Saved = a.store
 	cfg.Proxy.DNSConfig = a.informers.ConfigMaps().Informer() // holds only the ConfigMaps that the store watches
@@ -195,6 +198,9 @@ func (a *Agent) work(ctx context.Context) error {
 	group.Go(func() error { return a.identity.Run(ctx) })
 	group.Go(func() error { return a.addresses.Run(ctx, a.addressChanged) })
 	group.Go(func() error { return a.runTunnels(ctx) })
+	if a.cfg.Vitals != nil {
+		group.Go(func() error { a.reportBox(ctx); return nil })
+	}
 	a.informers.Start(ctx)
 	group.Go(func() error { return a.node.Run(ctx, a.runtime, a.ready) })
 	group.Go(func() error {
@@ -207,6 +213,15 @@ func (a *Agent) work(ctx context.Context) error {
 	err := group.Wait()
 	a.informers.Shutdown()
 	return err
+}
+
+// reportBox tells the servers about the health of this box until ctx is done.
+func (a *Agent) reportBox(ctx context.Context) {
+	api := a.client.Discovery().RESTClient()
+	a.cfg.Vitals.Run(ctx, func(ctx context.Context, box health.Box) error {
+		body, _ := json.Marshal(box) // plain data
+		return api.Put().AbsPath(health.BoxPath).Body(body).Do(ctx).Error()
+	})
 }
 
 // ready reports that the node is ready, and releases the memory that only the start needed.

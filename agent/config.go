@@ -8,6 +8,7 @@ import (
 
 	"skiff/agent/node"
 	"skiff/internal/files/datadir"
+	"skiff/internal/host/vitals"
 	"skiff/internal/pki"
 	"skiff/internal/protocol/clusterinfo"
 	"skiff/internal/upgrade"
@@ -33,6 +34,8 @@ type Config struct {
 	Node           node.Options
 	// Upgrader replaces the executable of this process when the cluster is upgraded. It may be nil.
 	Upgrader *upgrade.Member
+	// Vitals, if not nil, watches the box.
+	Vitals *vitals.Monitor
 }
 
 // Observer observes an agent's start.

@@ -16,6 +16,7 @@ import (
 	"skiff/agent/kubelet/image"
 	"skiff/internal/pki"
 	"skiff/internal/protocol/clusterinfo"
+	"skiff/internal/protocol/health"
 	"skiff/internal/protocol/imageshare"
 	"skiff/internal/protocol/networkpolicy"
 	"skiff/internal/protocol/tunnelproto"
@@ -46,7 +47,9 @@ import (
 	"skiff/server/encryption"
 	"skiff/server/extensions/aggregator"
 	"skiff/server/extensions/crd"
+	"skiff/server/history"
 	"skiff/server/manifests"
+	"skiff/server/notify"
 	"skiff/server/registry"
 	"skiff/server/registry/admissionregistration"
 	"skiff/server/registry/authentication"
@@ -94,9 +97,11 @@ func (cp *controlPlane) makeAPI() error {
 		Events: cp.events.NewRecorder("network-policy"), Disabled: cp.cfg.Disabled.NetworkPolicy,
 	})
 	chain := cp.admissionChain(rights)
+	cp.makeHealth(rights)
+	paths := cp.paths(published, joining, rights, chain)
 	var ui http.Handler
 	if !cfg.Disabled.Dashboard {
-		ui = dashboard.New(dashboard.Files(), cp.external.Providers)
+		ui = cp.dashboard(paths, rights)
 	}
 	branch, _ := cp.state.Store.(api.Branch) // nil with etcd
 	cp.api, err = api.New(api.Config{
@@ -112,7 +117,7 @@ func (cp *controlPlane) makeAPI() error {
 		OpenAPI:       openapi.NewPublisher(openapi.Config{Builtin: docs, Definitions: cp.crds, Remotes: cp.aggregator.OpenAPI, Logger: slog.Default()}),
 		Aggregator:    cp.aggregator,
 		Checks:        cp.checks(),
-		Paths:         cp.paths(published, joining, rights, chain),
+		Paths:         paths,
 		Dashboard:     ui,
 		ClientCAs:     p.Client.Pool, MaxMemory: config.ClientMemory(), Allowances: cfg.API.Allowances(),
 		Protocols: map[string]func(net.Conn){peertls.Protocol: cp.state.Network.Handle, upgrade.Protocol: cp.state.Network.Handle},
@@ -122,6 +127,7 @@ func (cp *controlPlane) makeAPI() error {
 	if err != nil {
 		return err
 	}
+	cp.api.Registry().SetObserver(cp.history)
 	cp.informers.onSync, err = cp.api.FlowControl().Follow(cp.informers, cp.informers.synced)
 	return err
 }
@@ -132,7 +138,7 @@ func (cp *controlPlane) resources(rights *authz.Authorizer) []*registry.Resource
 	return builtin.Resources(builtin.Deps{
 		Core: core.Deps{
 			ServiceCIDRs: cfg.ServiceCIDRs, ServiceOwners: cfg.ServiceOwners(), ReservedPorts: cfg.ReservedPorts(), Nodes: cp.nodes,
-			Components: cp.componentStatuses, Token: cp.guard.Issuer.Create, Authorizer: rights, Objects: cp.objects,
+			Components: cp.componentStatuses, Token: cp.guard.Issuer.Create, Authorizer: rights, Objects: cp.objects, EventTTL: cfg.API.EventTTL,
 		},
 		RBAC:           rbac.Deps{Rules: rights.RBAC.Resolver(), Authorizer: rights},
 		Certificates:   certificates.Deps{Authorizer: rights},
@@ -155,22 +161,19 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		NodeIsReady: cp.members.IsReady, IsOtherBox: cp.members.IsOtherBox, Self: cp.cfg.NodeName,
 	}
 	members := &membership.Members{
-		Store: cp.state.Store, Self: cp.cfg.NodeName, Removed: cp.members.Removed, LeftBehind: cp.members.LeftBehind,
+		Store: cp.state.Store, Self: cp.cfg.NodeName, Removed: cp.serverRemoved, LeftBehind: cp.members.LeftBehind,
 		IsOtherBox: cp.members.IsOtherBox, RecordKey: cp.guard.NodeKeys.Record, Demoted: cp.members.Demoted,
 	}
 	settings := config.Settings{Flags: cp.cfg.Flags}
 	for _, plugin := range chain {
 		settings.Admission = append(settings.Admission, plugin.Name())
 	}
-	relay, history := http.NotFoundHandler(), http.NotFoundHandler()
+	relay := http.NotFoundHandler()
 	if !cp.cfg.Disabled.ImageSharing {
 		relay = imagerelay.New(imagerelay.Config{
 			Nodes: cp.informers.Nodes().Lister(), Client: cp.admin.CoreV1(), Request: cp.nodes.Request, Identity: authznode.Identity,
 			IsServer: cp.state.Store.IsServer, LocalNode: cp.cfg.NodeName, PullSecrets: image.PullSecrets,
 		})
-	}
-	if !cp.cfg.Disabled.Dashboard {
-		history = &dashboard.History{Authorizer: rights, Pods: cp.informers.Pods().Lister(), Request: cp.nodes.Request}
 	}
 	return map[string]http.Handler{
 		token.ConfigPath:     published.Config(),
@@ -182,8 +185,14 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		tunnelproto.Path:      cp.tunnels,
 		networkpolicy.Path:    cp.policyFeed,
 		imageshare.Path:       relay,
-		dashboard.HistoryPath: history,
 		clusterinfo.LeavePath: adminapi.Handler(cp.guard.NodeKeys.Leave),
+
+		health.Path:         adminapi.Handler(cp.problems.Serve),
+		health.BoxPath:      adminapi.Handler(cp.problems.ServeBox),
+		history.Path:        adminapi.Handler(cp.history.Serve),
+		history.UsagePath:   adminapi.Handler(cp.history.ServeUsage),
+		notify.TestPath:     adminapi.Handler(cp.notifications.ServeTest),
+		notify.SilencesPath: adminapi.Handler(cp.notifications.ServeSilences),
 
 		membership.Path:            members,
 		volumeadmin.Path:           cp.volumeAdmin(),
@@ -198,9 +207,21 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 	}
 }
 
+// dashboard returns the page, and adds its paths.
+func (cp *controlPlane) dashboard(paths map[string]http.Handler, rights *authz.Authorizer) http.Handler {
+	page := dashboard.New(dashboard.Files(), cp.external.Providers)
+	page.URL, page.CA = cp.state.Addresses.URL, cp.state.PKI.Server.PEM
+	paths[dashboard.LinkPath] = adminapi.Handler(page.ServeLink)
+	paths[dashboard.HistoryPath] = &dashboard.History{Authorizer: rights, Pods: cp.informers.Pods().Lister(), Request: cp.nodes.Request}
+	paths[dashboard.SearchPath] = adminapi.Handler(dashboard.Search{
+		Store: cp.state.Store, Authorizer: rights, Resources: func() map[schema.GroupResource]bool { return cp.api.Registry().Resources() },
+	}.Serve)
+	return page
+}
+
 func (cp *controlPlane) volumeAdmin() *volumeadmin.Server {
 	return &volumeadmin.Server{
-		Client: cp.admin, Dynamic: cp.custom, Nodes: volumeapi.Client{Nodes: cp.nodes}, Repositories: cp.repositories,
+		Client: cp.admin, Dynamic: cp.custom, Nodes: volumeapi.Client{Nodes: cp.nodes}, Repositories: cp.repositories, Record: cp.record,
 		Archives: nsrestore.Reader{Keys: cp.state.Keys, Registry: func() *registry.Registry { return cp.api.Registry() }},
 	}
 }

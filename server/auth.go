@@ -12,6 +12,7 @@ import (
 	"skiff/agent/node"
 	"skiff/internal/pki"
 	"skiff/internal/protocol/clusterinfo"
+	"skiff/internal/protocol/health"
 	"skiff/server/auth/authn"
 	"skiff/server/auth/authn/token"
 	"skiff/server/auth/authz"
@@ -21,6 +22,7 @@ import (
 	"skiff/server/cluster/join"
 	"skiff/server/controllers/csrapproving"
 	"skiff/server/dashboard"
+	"skiff/server/history"
 )
 
 // makeCredentials creates this server's certificates, the issuer of tokens, and what decides on both.
@@ -80,7 +82,11 @@ func (cp *controlPlane) authorizer() (*authz.Authorizer, error) {
 	}
 	return authz.New(authz.Config{
 		Webhooks:  webhooks,
-		Informers: cp.informers, Client: cp.admin, AlwaysAllowPaths: []string{"/healthz", "/livez", "/readyz", join.AuthoritiesPath, join.ServersPath, dashboard.HistoryPath},
+		Informers: cp.informers, Client: cp.admin, AlwaysAllowPaths: []string{
+			"/healthz", "/livez", "/readyz", join.AuthoritiesPath, join.ServersPath,
+			// These ask what the user may see.
+			dashboard.HistoryPath, dashboard.SearchPath, health.Path, health.BoxPath, history.Path, history.UsagePath,
+		},
 	})
 }
 

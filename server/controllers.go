@@ -56,7 +56,7 @@ func (l *leader) makeControllers(context.Context) error {
 	l.controllers, err = controllers.All(controllers.Deps{
 		LocalVolumes: localVolumes, CustomResources: l.usage, Dynamic: custom, Definitions: l.crds, StandardDefinitions: cfg.StandardDefinitions(),
 		Repositories: l.repositories, VolumeSnapshots: !cfg.Disabled.VolumeSnapshots,
-		OptionalAPIs: cfg.Enable, Ingress: cfg.Ingress, DisableIngress: cfg.Disabled.Ingress,
+		OptionalAPIs: cfg.Enable, Ingress: cfg.Ingress, DisableIngress: cfg.Disabled.Ingress, RouteWarnings: &l.routeWarnings,
 		Client: clientset, Metadata: meta, Informers: l.informers, StartInformers: l.startInformers, Events: l.events, Clock: clock.RealClock{}, Logger: slog.Default(),
 		Helm: l.helm(), HasOwnHelmDefinition: l.hasOwnHelmDefinition,
 		RootCA:           l.state.PKI.Server.PEM,
@@ -96,6 +96,7 @@ func (l *leader) makeControllers(context.Context) error {
 
 func (l *leader) runControllers(ctx context.Context) error {
 	defer l.usage.Close()
+	defer l.routeWarnings.Clear()
 	return reconcile.Run(ctx, reconcile.Config{
 		Logger: slog.Default(), Metrics: l.controllerMetrics, StartInformers: l.startInformers,
 		AwaitObject: func(ctx context.Context, r schema.GroupResource) error {

@@ -34,13 +34,17 @@ import (
 	"skiff/server/cluster/ranges"
 	"skiff/server/cluster/tunnel"
 	"skiff/server/cluster/upgrader"
+	"skiff/server/controllers/ingress"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/reconcile/apiservices"
 	"skiff/server/controllers/reconcile/events"
 	"skiff/server/extensions/aggregator"
 	"skiff/server/extensions/crd"
+	"skiff/server/history"
 	"skiff/server/manifests"
 	"skiff/server/manifests/folder"
+	"skiff/server/notify"
+	"skiff/server/problems"
 	"skiff/server/state"
 	"skiff/store"
 )
@@ -96,6 +100,11 @@ type controlPlane struct {
 	// backups makes scheduled backups, nil if there are none.
 	backups      *backup.Scheduler
 	repositories *volumerepo.Service
+
+	problems      *problems.Engine
+	history       *history.Journal
+	notifications *notify.Service
+	routeWarnings ingress.Warnings
 
 	controllerMetrics *reconcile.Metrics
 	// schedulerMetrics are the scheduler's metrics while this server runs one.

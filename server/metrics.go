@@ -14,7 +14,7 @@ import (
 // registerMetrics registers the metrics of all components at the API server's /metrics.
 // docs/operations/metrics.md lists them.
 func (cp *controlPlane) registerMetrics() error {
-	list := []prometheus.Collector{cp.state.Store, cp.tunnels, cp.webhooks, cp.policies, cp.aggregator, cp.users.Metrics(), &cp.schedulerMetrics}
+	list := []prometheus.Collector{cp.state.Store, cp.tunnels, cp.webhooks, cp.policies, cp.aggregator, cp.users.Metrics(), &cp.schedulerMetrics, cp.problems}
 	list = append(list, volumebackup.Metrics{Volumes: cp.informers.PersistentVolumes().Lister()})
 	if cp.backups != nil {
 		list = append(list, cp.backups)

@@ -19,6 +19,7 @@ import (
 	"skiff/internal/pki"
 	"skiff/internal/programs"
 	"skiff/internal/protocol/clusterinfo"
+	"skiff/internal/protocol/health"
 	"skiff/internal/protocol/volumedata"
 	"skiff/server/backup"
 	"skiff/server/backup/volumerepo"
@@ -49,6 +50,9 @@ func (cp *controlPlane) makeCluster() (err error) {
 		Node: cp.cfg.NodeName, DataDir: cp.cfg.DataDir, Address: cp.state.Addresses.HostPort, ConfigFile: cp.cfg.ConfigFile, Options: cp.cfg.Backup,
 		PKI: cp.state.PKI, Store: cp.state.Store, Common: func() any { return cp.common() }, Check: cp.guard.Rotation.CheckNotReplacing,
 		Records: cp.state.Keys.Store(), IsServer: cp.state.Store.IsServer, Nodes: volumedata.Client{Nodes: cp.nodes},
+		Saved: func(ctx context.Context, location string) {
+			cp.record(ctx, "Backup", health.Node(cp.cfg.NodeName), cp.cfg.NodeName+" backed up the cluster to "+location)
+		},
 	}
 	cp.repositories = &volumerepo.Service{Server: cp.backup, Program: programs.OnDemand(cp.cfg.DataDir, programs.Backup), Quotas: cp.informers.ResourceQuotas().Lister()}
 	if cp.backups, err = cp.backup.Scheduler(); err != nil {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"skiff/agent/node"
 	"skiff/internal/host/userlimit"
+	"skiff/internal/host/vitals"
 	"skiff/internal/host/wallclock"
 	"skiff/server/cluster/upgrader"
 	"skiff/server/config"
@@ -63,6 +65,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 func run(ctx context.Context, cfg Config, observer Observer) error {
 	userlimit.EnsureOrWarn() // before the first socket
+	cfg.Vitals = cmp.Or(cfg.Vitals, &vitals.Monitor{DataDir: cfg.DataDir})
 	upgrades := &upgrader.Local{Member: cfg.Upgrader}
 	s, err := state.Open(ctx, &cfg, observer.Step, func(conn net.Conn) { upgrades.Serve(ctx, conn) })
 	if err != nil {

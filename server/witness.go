@@ -12,6 +12,7 @@ import (
 	"skiff/server/cluster/carotation"
 	"skiff/server/component"
 	"skiff/server/encryption"
+	"skiff/server/problems"
 	"skiff/server/state"
 	"skiff/store/cluster"
 )
@@ -37,6 +38,9 @@ func (w witness) components() component.List {
 		{Name: "addresses", Run: func(ctx context.Context) error {
 			return s.Addresses.Run(ctx, func([]netip.Addr) error { s.Store.AddressChanged(); return nil })
 		}},
+		{Name: "vitals", Run: component.Loop(func(ctx context.Context) {
+			w.cfg.Vitals.Run(ctx, problems.Boxes{Store: s.Store}.Publisher(w.cfg.NodeName))
+		})},
 		{Name: "ready", Run: component.Loop(w.awaitReady)},
 	}
 }

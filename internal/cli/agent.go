@@ -45,7 +45,8 @@ func runAgent(c *cli.Context) error {
 	if err != nil {
 		return publishRefusal(cfg.DataDir, datadir.Agent, err)
 	}
-	return runProcess(c, datadir.Agent, cfg.DataDir, cfg.Node.Kubelet.Shutdown, func(ctx context.Context, show *reporter, member *upgrade.Member) error {
+	cfg.Vitals = newVitals(c, datadir.Agent, boxOfAgent(c, new(cfg)))
+	return runProcess(c, datadir.Agent, cfg.DataDir, cfg.Vitals, cfg.Node.Kubelet.Shutdown, func(ctx context.Context, show *reporter, member *upgrade.Member) error {
 		cfg.Upgrader = member
 		return agent.New(cfg, agentReporter{show}).Run(ctx)
 	})

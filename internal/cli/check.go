@@ -16,6 +16,7 @@ import (
 	"skiff/internal/files/datadir"
 	"skiff/internal/version"
 	"skiff/proxy/overlay"
+	"skiff/server"
 )
 
 func checkCommand() *cli.Command {
@@ -74,6 +75,10 @@ func serverBox(c *cli.Context) (check.Box, error) {
 	if err != nil {
 		return check.Box{}, err
 	}
+	return boxOfServer(c, &cfg), nil
+}
+
+func boxOfServer(c *cli.Context, cfg *server.Config) check.Box {
 	box := check.Box{
 		DataDir: cfg.DataDir, Role: datadir.Server, Overlay: cfg.Overlay, Built: version.Built(), Address: cfg.Address, Interface: cfg.Node.Interface,
 		Node: !cfg.DisableAgent, DNS: !cfg.DisableAgent && !cfg.Disabled.DNS, VolumeDirs: cfg.Node.Volumes.OtherDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
@@ -84,7 +89,7 @@ func serverBox(c *cli.Context) (check.Box, error) {
 	if box.Node {
 		box.Ports = append(box.Ports, nodePort(netip.IPv4Unspecified(), "run without a node (--disable-agent)"))
 	}
-	return box, nil
+	return box
 }
 
 // agentBox uses defaults for settings that only the server knows.
@@ -93,6 +98,10 @@ func agentBox(c *cli.Context) (check.Box, error) {
 	if err != nil {
 		return check.Box{}, err
 	}
+	return boxOfAgent(c, &cfg), nil
+}
+
+func boxOfAgent(c *cli.Context, cfg *agent.Config) check.Box {
 	at := cfg.NodeAPIAddress
 	if !at.IsValid() {
 		at = netip.IPv4Unspecified()
@@ -105,7 +114,7 @@ func agentBox(c *cli.Context) (check.Box, error) {
 		Server: func(ctx context.Context) (string, error) {
 			return join.CheckServer(ctx, cmp.Or(cfg.Server, agent.Server(cfg.DataDir)), cfg.Token)
 		},
-	}, nil
+	}
 }
 
 // nodePort returns the port of the node's API.

@@ -1,8 +1,12 @@
 package cli
 
 import (
+	"fmt"
 	"log/slog"
 	"path/filepath"
+	"strings"
+
+	"github.com/urfave/cli/v2"
 
 	"skiff/internal/cli/install"
 	"skiff/internal/files/datadir"
@@ -33,6 +37,22 @@ func rememberDisks(dir string) {
 	if err != nil {
 		slog.Warn("skiff will not notice if a disk that is not in /etc/fstab is missing", "err", err)
 	}
+}
+
+// checkNotAbandoned returns an error if the installed service's configuration file leads away from its cluster to a directory
+// without one. After a typo, an empty cluster would come up in place of the applications.
+func checkNotAbandoned(c *cli.Context, dir string) error {
+	if c.String(flagConfig) != install.ConfigFile || c.IsSet(flagDataDir) && !strings.HasPrefix(originOf(c, flagDataDir), install.ConfigFile) {
+		return nil
+	}
+	record, _ := install.ReadRecord("/") // a damaged one must not keep the service from starting
+	if here, err := datadir.ReadMarker(dir); record == nil || here != nil || err != nil {
+		return nil
+	}
+	if there, _ := datadir.ReadMarker(record.DataDir); there == nil {
+		return nil
+	}
+	return fmt.Errorf("%s has no cluster, and this box's is in %s: correct the setting, or stop skiff and move that directory", dir, record.DataDir)
 }
 
 // followMove updates the record of the installed service if its data directory has been moved to dir.

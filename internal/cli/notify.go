@@ -1,102 +1,92 @@
 package cli
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
-	"log/slog"
-	"sync"
-	"time"
+	"os"
+	"slices"
+	"strings"
+	"text/tabwriter"
 
-	"github.com/coreos/go-systemd/v22/daemon"
+	"github.com/urfave/cli/v2"
+
+	"skiff/internal/printable"
+	"skiff/internal/protocol/health"
+	"skiff/server/notify"
 )
 
-// notifier reports readiness to systemd, and notifies its watchdog while the process is healthy.
-// Without systemd it does nothing. See sd_notify(3).
-type notifier struct {
-	// notify sends a message.
-	notify func(state string) error
-	stop   chan struct{}
-	wg     sync.WaitGroup
-	once   sync.Once
+func notifyCommand() *cli.Command {
+	subcommands := []*cli.Command{
+		{
+			Name: "test", Usage: "send a test message", UsageText: "skiff notify test [URL...]", Flags: adminFlags(), Action: testNotifications,
+			Description: "The server sends it to each URL of the setting notify, and a heartbeat. With URLs, this command sends it to these instead.",
+		},
+		{
+			Name: "silence", Usage: "send no messages about some problems for a while, or list the silences", UsageText: "skiff notify silence [--for 2h] [MATCH...]",
+			Description: `MATCH is the name of a problem (NodeLost), an application or object (wiki, node/attic, namespace/test), or "all".
+With several, a problem has to match each. It still shows in skiff status, and is sent if it outlasts the silence.`,
+			Flags:  append(adminFlags(), &cli.StringFlag{Name: "for", Usage: "how long, such as 90m or 7d (default: 2h)"}),
+			Action: silence,
+		},
+		{Name: "unsilence", Usage: "end a silence", UsageText: "skiff notify unsilence MATCH...", Flags: adminFlags(), Action: silence},
+	}
+	return &cli.Command{
+		Name: "notify", Usage: "test and silence notifications",
+		UsageText:   "skiff notify test [URL...]\nskiff notify silence [--for 2h] [MATCH...]\nskiff notify unsilence MATCH...",
+		Subcommands: subcommands, Action: unknownSubcommand("notify", subcommands),
+	}
 }
 
-func newNotifier() *notifier {
-	return &notifier{stop: make(chan struct{}), notify: func(state string) error {
-		_, err := daemon.SdNotify(false, state)
+func testNotifications(c *cli.Context) error {
+	var outcomes []notify.Outcome
+	if c.Args().Present() {
+		name, _ := os.Hostname() // it is only for the title
+		outcomes = notify.Sender{Server: name}.Test(c.Context, notify.Options{URLs: c.Args().Slice()})
+	} else if err := askJSON(c, notify.TestPath, nil, struct{}{}, &outcomes); err != nil {
 		return err
-	}}
-}
-
-// status sets the text that `systemctl status` shows.
-func (n *notifier) status(text string) { n.send("STATUS=" + text) }
-
-// ready reports a successful start. From then on it notifies the watchdog while healthy returns
-// nil; systemd restarts a process that stays unhealthy.
-func (n *notifier) ready(status string, healthy func() error) {
-	n.send(daemon.SdNotifyReady + "\nSTATUS=" + status)
-	n.watch(healthy)
-}
-
-// watch notifies the watchdog while healthy returns nil.
-func (n *notifier) watch(healthy func() error) {
-	interval, err := daemon.SdWatchdogEnabled(false)
-	if err != nil {
-		slog.Warn("cannot read the interval of systemd's watchdog, which will not be notified", "err", err)
 	}
-	if interval > 0 {
-		n.wg.Go(func() { n.feed(interval, healthy) })
+	if len(outcomes) == 0 {
+		return errors.New("notify test: no server was started with the setting notify; add it to the configuration of one, and restart that")
 	}
-}
-
-// feed notifies the watchdog at half of its interval, as sd_watchdog_enabled(3) recommends.
-func (n *notifier) feed(interval time.Duration, healthy func() error) {
-	ticker := time.NewTicker(interval / 2)
-	defer ticker.Stop()
-	for {
-		if err := healthy(); err != nil {
-			slog.Error("unhealthy, not notifying systemd's watchdog", "err", err)
-		} else {
-			n.send(daemon.SdNotifyWatchdog)
+	var failed error
+	for _, o := range outcomes {
+		if o.Error != "" {
+			failed, o.Error = exitCode(1), "FAILED: "+o.Error
 		}
-		select {
-		case <-n.stop:
-			return
-		case <-ticker.C:
+		fmt.Fprintf(c.App.Writer, "%s: %s\n", o.Target, cmp.Or(o.Error, "sent"))
+	}
+	return failed
+}
+
+func silence(c *cli.Context) (err error) {
+	var body any
+	s, ends := notify.Silence{Match: strings.Join(c.Args().Slice(), " ")}, c.Command.Name == "unsilence"
+	if s.Match == "" && (ends || c.IsSet("for")) {
+		return usagef("%s needs a problem, an application, an object, or %q", commandLine(c), notify.All)
+	}
+	if !ends {
+		if s.For, err = span(c, "for", "2h"); err != nil {
+			return err
 		}
 	}
-}
-
-// stopping reports the shutdown and stops notifying the watchdog. From here on systemd's stop
-// timeout applies, and healthy would fail.
-func (n *notifier) stopping() {
-	n.once.Do(func() { close(n.stop) })
-	n.send(daemon.SdNotifyStopping + "\nSTATUS=stopping; containers keep running")
-}
-
-// extend asks for more time than the unit's TimeoutStopSec.
-func (n *notifier) extend(timeout time.Duration) {
-	n.send(fmt.Sprint("EXTEND_TIMEOUT_USEC=", timeout.Microseconds()))
-}
-
-// stoppingPods is like stopping, and asks for more time than the unit's TimeoutStopSec.
-func (n *notifier) stoppingPods(timeout time.Duration) {
-	n.once.Do(func() { close(n.stop) })
-	n.send(fmt.Sprintf("%s\nEXTEND_TIMEOUT_USEC=%d\nSTATUS=stopping all pods", daemon.SdNotifyStopping, timeout.Microseconds()))
-}
-
-// restarting stops notifying the watchdog, after a last time. Unlike after stopping, systemd lets the process
-// live on.
-func (n *notifier) restarting() {
-	n.once.Do(func() { close(n.stop) })
-	n.send(daemon.SdNotifyWatchdog + "\nSTATUS=restarting for an upgrade; containers keep running")
-}
-
-func (n *notifier) close() {
-	n.once.Do(func() { close(n.stop) })
-	n.wg.Wait()
-}
-
-func (n *notifier) send(state string) {
-	if err := n.notify(state); err != nil {
-		slog.Warn("cannot notify systemd", "err", err)
+	if s.Match != "" {
+		body = s
 	}
+	var all []notify.Silence
+	var report health.Report
+	if err := cmp.Or(askJSON(c, notify.SilencesPath, nil, body, &all), askJSON(c, health.Path, nil, nil, &report)); err != nil {
+		return err
+	}
+	if len(all) == 0 {
+		fmt.Fprintln(c.App.Writer, "Nothing is silenced.")
+		return nil
+	}
+	table := tabwriter.NewWriter(c.App.Writer, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "MATCH\tUNTIL\tBY\tPROBLEMS NOW")
+	for _, s := range all {
+		covered := slices.DeleteFunc(slices.Clone(report.Problems), func(p health.Problem) bool { return !s.Covers(&p) })
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d\n", s.Match, s.Until.Local().Format("2006-01-02 15:04"), printable.Text(s.User), len(covered))
+	}
+	return table.Flush()
 }

@@ -89,7 +89,7 @@ func (p *parser) flags() map[string]string {
 // secretFlag reports whether a flag's value is itself a secret, and not the name of a
 // file with one.
 func secretFlag(name string) bool {
-	for _, end := range []string{"token", "key", "secret", "password", "passphrase", "dns-webhook"} {
+	for _, end := range []string{"token", "key", "secret", "password", "passphrase", "dns-webhook", "notify", "notify-heartbeat"} {
 		if strings.HasSuffix(name, end) {
 			return true
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"skiff/internal/cli/install"
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/memory"
+	"skiff/internal/host/vitals"
 	"skiff/internal/upgrade"
 	"skiff/internal/version"
 	"skiff/runtime/instance"
@@ -25,11 +27,11 @@ const argumentsKey = "arguments"
 
 // runProcess makes this process a server or an agent, which run runs. An upgrade may stop that, and replace
 // the process with another executable.
-func runProcess(c *cli.Context, as datadir.Role, dataDir string, pods *nodeshutdown.Manager, run func(context.Context, *reporter, *upgrade.Member) error) error {
+func runProcess(c *cli.Context, as datadir.Role, dataDir string, box *vitals.Monitor, pods *nodeshutdown.Manager, run func(context.Context, *reporter, *upgrade.Member) error) error {
 	if err := requireRoot("skiff " + string(as)); err != nil {
 		return err
 	}
-	if err := datadir.CheckDisks(dataDir); err != nil {
+	if err := cmp.Or(datadir.CheckDisks(dataDir), checkNotAbandoned(c, dataDir)); err != nil {
 		err = fmt.Errorf("data-dir: %w", err)
 		publishState(dataDir, as).End(err)
 		return err
@@ -57,7 +59,7 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, pods *nodeshutd
 		return err
 	}
 	defer context.AfterFunc(c.Context, func() {
-		stopPodsAtShutdown(ctx, pods, show)
+		stopPodsAtShutdown(ctx, pods, show, box.AnnounceShutdown)
 		stop()
 	})()
 	show.restarting = member.Restarting
@@ -65,6 +67,7 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, pods *nodeshutd
 	warnOfReadableSecrets(c)
 	followMove(dataDir)
 	err = stopInTime(ctx, stopPatience, dataDir, func(ctx context.Context) error { return run(ctx, show, member) })
+	box.Close()
 	err = show.finish(locate(c, datadir.ExplainUnwritable(err)))
 	if err == nil {
 		rememberDisks(dataDir) // those that were mounted in the meantime

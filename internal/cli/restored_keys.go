@@ -44,7 +44,7 @@ var restoredKeys = map[string]restoring{
 	"enable": keep, "ingress-trusted-proxies": keep, "acme-email": keep, "acme-server": keep, "acme-dns-webhook": keep,
 	"cluster-cidr": keep, "service-cidr": keep, "external-ip-cidr": keep, "load-balancer-pool": keep, "cluster-dns": keep, "cluster-domain": keep, "overlay": keep,
 	"node-monitor-grace-period": keep, "default-not-ready-toleration-seconds": keep, "default-unreachable-toleration-seconds": keep,
-	"tls-min-version": keep, "tls-cipher-suites": keep, "log-level": keep, "log-format": keep, "profiling": keep,
+	"tls-min-version": keep, "tls-cipher-suites": keep, "log-level": keep, "log-format": keep, "profiling": keep, "event-ttl": keep, "notify": keep, "notify-heartbeat": keep,
 	"max-requests-inflight": keep, "max-mutating-requests-inflight": keep, "namespace-memory": keep, "goaway-chance": keep, "runtime-config": keep,
 	"max-pods": keep, "kube-reserved": keep, "system-reserved": keep, "allowed-unsafe-sysctls": keep, "cpu-cfs-quota": keep, "container-log-max-size": keep, "container-log-max-files": keep,
 	"enforce-node-allocatable": keep, "kube-reserved-cgroup": keep, "system-reserved-cgroup": keep, "reserved-cpus": keep, "reserved-memory": keep,

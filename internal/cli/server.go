@@ -20,6 +20,7 @@ import (
 	"skiff/server/controllers/ingress"
 	"skiff/server/controllers/ingress/certificates"
 	"skiff/server/encryption"
+	"skiff/server/notify"
 )
 
 func serverCommand() *cli.Command {
@@ -52,7 +53,8 @@ func runServer(c *cli.Context) error {
 	if err != nil {
 		return publishRefusal(cfg.DataDir, datadir.Server, err)
 	}
-	return runProcess(c, datadir.Server, cfg.DataDir, cfg.Node.Kubelet.Shutdown, func(ctx context.Context, show *reporter, member *upgrade.Member) error {
+	cfg.Vitals = newVitals(c, datadir.Server, boxOfServer(c, new(cfg)))
+	return runProcess(c, datadir.Server, cfg.DataDir, cfg.Vitals, cfg.Node.Kubelet.Shutdown, func(ctx context.Context, show *reporter, member *upgrade.Member) error {
 		cfg.Upgrader = member
 		return server.New(cfg, show.observer()).Run(ctx)
 	})
@@ -142,7 +144,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 		Authorization:  authz.Options{File: c.String("authorization-config")},
 		Admission:      p.admission(),
 		API: config.API{
-			TLS: p.tls(), Profiling: c.Bool("profiling"), GoawayChance: p.fraction("goaway-chance"), RuntimeConfig: p.runtimeConfig(),
+			TLS: p.tls(), Profiling: c.Bool("profiling"), GoawayChance: p.fraction("goaway-chance"), RuntimeConfig: p.runtimeConfig(), EventTTL: p.duration("event-ttl"),
 			MaxRequests: p.number("max-requests-inflight"), MaxMutatingRequests: p.number("max-mutating-requests-inflight"), NamespaceMemory: p.namespaceMemory(),
 		},
 		WriteKubeconfig: c.String(flagWriteKubeconfig),
@@ -151,6 +153,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 		InsteadOf:       c.StringSlice("instead-of"),
 		ConfigFile:      c.String(flagConfig),
 		Backup:          p.backup(),
+		Notify:          notify.Options{URLs: p.list("notify"), Heartbeats: p.list("notify-heartbeat")},
 		Audit:           p.audit(),
 		Encryption: encryption.Options{
 			Resources: p.list("encryption-resources"), KeyProtection: c.String("encryption-key-protection"),

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -68,7 +69,7 @@ func stopAllFile(dataDir string, pid int) string {
 }
 
 // stopPodsAtShutdown is called after SIGTERM. It stops the pods, unless only this process is to stop.
-func stopPodsAtShutdown(ctx context.Context, pods *nodeshutdown.Manager, show *reporter) {
+func stopPodsAtShutdown(ctx context.Context, pods *nodeshutdown.Manager, show *reporter, announce func(context.Context)) {
 	if pods == nil {
 		return
 	}
@@ -78,6 +79,9 @@ func stopPodsAtShutdown(ctx context.Context, pods *nodeshutdown.Manager, show *r
 	}
 	began := time.Now()
 	show.stoppingPods(pods.Timeout())
+	var announced sync.WaitGroup
+	announced.Go(func() { announce(ctx) })
 	pods.Shutdown(ctx)
+	announced.Wait()
 	slog.Info("graceful node shutdown has ended", "ms", time.Since(began).Milliseconds())
 }

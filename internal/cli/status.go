@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
 
 	"skiff/agent/join"
 	"skiff/internal/cli/check"
@@ -24,10 +27,10 @@ func statusCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "status",
 		Usage:     "show what is running on this box, what is wrong, and what to do",
-		UsageText: "skiff status [-o json]",
+		UsageText: "skiff status [--all] [-o json]",
 		Description: `The exit code is 0 if nothing is wrong, 1 if there are problems, 3 if the server or agent is not running or
 not ready yet, and 4 if only root can read the status.`,
-		Flags:  withHiddenSettings(append(adminFlags(), &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output format: json (default: text)"})),
+		Flags:  withHiddenSettings(append(adminFlags(), jsonFlag(), &cli.BoolFlag{Name: "all", Usage: "show all problems in full, not only the first ones"})),
 		Action: runStatus,
 	}
 }
@@ -45,15 +48,15 @@ func withHiddenSettings(flags []cli.Flag) []cli.Flag {
 }
 
 // statusTime limits the time for questions to a cluster that may not work.
-const statusTime = 5 * time.Second
+const statusTime = 12 * time.Second
 
 func runStatus(c *cli.Context) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
-	output := c.String("output")
-	if output != "" && output != "json" {
-		return usagef("output: unknown format %q, expected json; omit it for text", output)
+	asJSON, err := wantsJSON(c)
+	if err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(c.Context, statusTime)
 	defer cancel()
@@ -62,7 +65,7 @@ func runStatus(c *cli.Context) error {
 		return fmt.Errorf("status: %w", err)
 	}
 	report := status.Look(ctx, options)
-	if output == "json" {
+	if report.All = c.Bool("all"); asJSON {
 		err = report.WriteJSON(c.App.Writer)
 	} else {
 		err = report.Write(c.App.Writer, options.Now)
@@ -93,12 +96,14 @@ func statusOptions(c *cli.Context) (status.Options, error) {
 		return o, err
 	}
 	o.Instance.FindCommands()
-	p := parser{Context: c} // its errors are among those of the configuration
-	o.BackupInterval = p.pause("backup-interval")
 	planned := serverBox
 	switch o.Instance.Role() {
 	case "":
 		o.Instance.Hidden = o.Instance.Hidden || unreadable // the configuration may name another data directory
+		if cfg, err := adminConfig(c); err == nil && cmp.Or(c.String(flagKubeconfig), os.Getenv(clientcmd.RecommendedConfigPathEnvVar)) != "" {
+			o.Client, err = kubernetes.NewForConfig(cfg) // of a cluster elsewhere
+			return o, err
+		}
 		return o, nil
 	case datadir.Agent:
 		planned, o.Client = agentBox, nodeClient(&o.Instance)

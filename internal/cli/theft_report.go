@@ -41,6 +41,8 @@ var usersCredentials = map[string]string{
 	"backup-s3-secret-key":                     "the keys for the bucket with the backups",
 	"backup-passphrase-file":                   "that passphrase is no longer used. To have your own again, write another one to the file, and restart the servers",
 	"encryption-passphrase-file":               "that passphrase, if its file was on the disk",
+	"notify":                                   "the tokens and passwords in its URLs",
+	"notify-heartbeat":                         "its URL",
 	"acme-dns-webhook":                         "the credentials in its URL",
 	"acme-email":                               "revoke the earlier certificates of your hosts at the ACME server. They stay valid until they expire",
 	"authentication-token-webhook-config-file": "the credentials in that file",

@@ -26,3 +26,11 @@ func Plain[T ~string](values []T) []string {
 	}
 	return list
 }
+
+// Some lists up to most names for people, and counts the rest.
+func Some(names []string, most int) string {
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}

@@ -17,7 +17,7 @@ import (
 // isForDashboard reports whether the request is for the dashboard's own paths, which need no credentials.
 func (c *call) isForDashboard() bool {
 	// Somebody has typed the server's address into a browser. Programs get the list of the API's paths.
-	typed := c.info.Path == "/" && c.r.Header.Get("Sec-Fetch-Mode") == "navigate" && len(c.r.Header["X-Forwarded-For"]) == 0
+	typed := c.info.Path == "/" && (c.r.Header.Get("Sec-Fetch-Mode") == "navigate" || strings.HasPrefix(c.r.Header.Get("Accept"), "text/html")) && len(c.r.Header["X-Forwarded-For"]) == 0
 	return c.s.cfg.Dashboard != nil && (typed || c.info.Path == "/ui" || strings.HasPrefix(c.info.Path, "/ui/"))
 }
 

@@ -48,6 +48,8 @@ type Store interface {
 
 // Server makes backups of the cluster on one of its servers.
 type Server struct {
+	// Saved is that of Config, for the regular archives.
+	Saved func(ctx context.Context, location string)
 	// Node is the server's name.
 	Node, DataDir string
 	// Address returns the address of the server's HTTPS port, host:port.
@@ -88,7 +90,11 @@ func (s *Server) Save(ctx context.Context) (string, error) {
 }
 
 func (s *Server) scheduler() (*Scheduler, error) {
-	return s.schedulerFor(s.ownTarget(), s.Node, s.Options.Keep)
+	scheduler, err := s.schedulerFor(s.ownTarget(), s.Node, s.Options.Keep)
+	if err == nil {
+		scheduler.cfg.Saved = s.Saved
+	}
+	return scheduler, err
 }
 
 // SaveWithVolumes adds an archive to the backups of volumes, which are of little use without the objects of their

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,6 +17,7 @@ import (
 
 	"skiff/internal/files/objectstore"
 	"skiff/internal/host/wallclock"
+	"skiff/internal/protocol/health"
 )
 
 // Config is the configuration of a Scheduler.
@@ -29,8 +31,10 @@ type Config struct {
 	// Write writes an archive, and Revision returns the state's current revision.
 	Write    func(ctx context.Context, w io.Writer) error
 	Revision func() int64
-	Clock    clock.WithTicker
-	Log      *slog.Logger
+	// Saved, if not nil, is called with the location of each archive.
+	Saved func(ctx context.Context, location string)
+	Clock clock.WithTicker
+	Log   *slog.Logger
 }
 
 // Scheduler makes a server's regular archives, and removes the oldest ones. It implements
@@ -39,6 +43,8 @@ type Scheduler struct {
 	cfg  Config
 	last prometheus.Gauge
 	bad  prometheus.Counter
+	// failure is that of the last attempt, if it had one.
+	failure atomic.Pointer[error]
 }
 
 // NewScheduler returns a Scheduler; Run starts it.
@@ -79,7 +85,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		return nil
 	}
 	for {
-		wait := retryDelay
+		wait := min(retryDelay, s.cfg.Interval)
 		if last, err := s.newest(ctx); err != nil {
 			s.failed(ctx, err)
 		} else {
@@ -94,10 +100,12 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		}
 		for err := s.Make(ctx); err != nil; err = s.Make(ctx) {
 			s.failed(ctx, err)
-			if !s.pause(ctx, retryDelay) {
+			s.failure.Store(new(err))
+			if !s.pause(ctx, min(retryDelay, s.cfg.Interval)) {
 				return nil
 			}
 		}
+		s.failure.Store(nil)
 	}
 }
 
@@ -192,5 +200,19 @@ func (s *Scheduler) put(ctx context.Context) (location string, earlier []Archive
 	}
 	s.last.Set(float64(a.Time.Unix()))
 	s.cfg.Log.Info("backup finished", "at", s.cfg.Storage.URL(name), "took", s.cfg.Clock.Since(a.Time).Round(time.Millisecond))
+	if s.cfg.Saved != nil {
+		s.cfg.Saved(ctx, s.cfg.Storage.URL(name))
+	}
 	return s.cfg.Storage.URL(name), earlier, nil
+}
+
+// Problems says if the last attempt has failed. s may be nil.
+func (s *Scheduler) Problems(context.Context) []health.Problem {
+	if s == nil {
+		return nil
+	}
+	if err := s.failure.Load(); err != nil {
+		return []health.Problem{health.Warning.Problem("BackupFailing", "its backups of the cluster are failing", "check backup-to; the server tries again every 15 minutes").Quoting((*err).Error())}
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"time"
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
@@ -24,6 +25,8 @@ type API struct {
 	GoawayChance float64
 	// NamespaceMemory is what the objects of a namespace may take, in bytes; 0 means a share of the box's memory.
 	NamespaceMemory int64
+	// EventTTL is how long events are kept; 0 means an hour.
+	EventTTL time.Duration
 	// RuntimeConfig turns on beta APIs.
 	RuntimeConfig builtin.RuntimeConfig
 }

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"skiff/agent/node"
+	"skiff/internal/host/vitals"
 	"skiff/internal/pki"
 	"skiff/internal/upgrade"
 	"skiff/proxy/overlay"
@@ -25,6 +26,7 @@ import (
 	"skiff/server/controllers/ingress"
 	"skiff/server/controllers/loadbalancer"
 	"skiff/server/encryption"
+	"skiff/server/notify"
 	"skiff/store/etcd"
 )
 
@@ -77,6 +79,9 @@ type Config struct {
 	ConfigFile string
 	// Upgrader replaces the executable of this process when the cluster is upgraded. It may be nil.
 	Upgrader *upgrade.Member
+	// Vitals watches the box; nil means only its disk and sensors.
+	Vitals *vitals.Monitor
+	Notify notify.Options
 
 	// Flags are all settings as texts, which a running server reports (see Settings).
 	Flags map[string]string

@@ -113,6 +113,7 @@ type Deps struct {
 	// Ingress configures the built-in ingress proxy.
 	Ingress        ingress.Options
 	DisableIngress bool
+	RouteWarnings  *ingress.Warnings
 	// Helm and HasOwnHelmDefinition are those of helm.Config.
 	Helm                 helm.Helm
 	HasOwnHelmDefinition func(context.Context) bool

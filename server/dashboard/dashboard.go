@@ -3,6 +3,10 @@
 //
 //	/ui/, /ui/assets/   the page, which scripts/dashboard builds from web/ into files/
 //	/ui/oidc            requests to OpenID Connect issuers, which the page may not contact itself
+//	/ui/link, LinkPath  sign-in links
+//	/ui/skiff-ca.crt    the CA of the servers' certificates
+//	/ui/ping            a sign of life
+//	SearchPath          objects of all kinds by name
 //	HistoryPath         the usage of the last hours, which the nodes keep
 //
 // Nothing runs and nothing is cached while nobody looks. docs/internals/adr/0045 gives the reasons.
@@ -10,6 +14,7 @@ package dashboard
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"embed"
 	"encoding/json"
 	"html"
@@ -18,6 +23,7 @@ import (
 	"strings"
 	"time"
 
+	"skiff/server/api/adminapi"
 	"skiff/server/auth/authn/oidc"
 )
 
@@ -35,13 +41,18 @@ const responseTimeout = time.Minute
 
 // Page serves /ui and all paths below it, and sends browsers there from /. They need no credentials.
 type Page struct {
+	// URL returns that of this server, and CA the authorities of its certificate in PEM.
+	URL func() string
+	CA  func() []byte
+
 	files fs.FS
 	oidc  *relay
+	links links
 }
 
 // New returns a Page. providers returns the issuers with which users can sign in.
 func New(files fs.FS, providers func() []oidc.Provider) *Page {
-	return &Page{files: files, oidc: newRelay(providers)}
+	return &Page{files: files, oidc: newRelay(providers), links: links{tokens: map[[sha256.Size]byte]string{}}}
 }
 
 // ServeHTTP implements http.Handler.
@@ -57,10 +68,19 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case path == "/ui/oidc" && r.Method == http.MethodPost:
 		_ = control.SetReadDeadline(deadline)
 		p.oidc.ServeHTTP(w, r)
+	case path == "/ui/link" && r.Method == http.MethodPost:
+		_ = control.SetReadDeadline(deadline)
+		adminapi.Handler(p.redeem).ServeHTTP(w, r)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		http.Error(w, "only GET is allowed", http.StatusMethodNotAllowed)
 	case path == "/ui" || path == "/":
 		http.Redirect(w, r, "/ui/", http.StatusFound)
+	case path == "/ui/ping":
+		w.WriteHeader(http.StatusNoContent)
+	case path == "/ui/skiff-ca.crt":
+		h.Set("Content-Security-Policy", "default-src 'none'") // a sandbox blocks downloads
+		h.Set("Content-Type", "application/x-x509-ca-cert")
+		_, _ = w.Write(p.CA()) // the client may be gone
 	case path == "/ui/":
 		p.serveDocument(w)
 	case strings.HasPrefix(path, "/ui/assets/"):

@@ -62,12 +62,9 @@ func (c *Cluster) serve(w http.ResponseWriter, r *http.Request) error {
 	case r.Method == http.MethodDelete:
 		return c.remove(ctx, r.URL.Query()["name"])
 	case r.Method == http.MethodGet:
-		o, err := c.overview(ctx)
+		o, err := c.overview(ctx, unsynced)
 		if err != nil {
 			return err
-		}
-		if unsynced != nil && !errors.Is(unsynced, fileset.ErrChanged) {
-			o.Problems = append(o.Problems, fileset.NewProblem("this server cannot store its manifests and chart archives", unsynced.Error(), "it will retry; see its log"))
 		}
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(o) // the client has disconnected

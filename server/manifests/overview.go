@@ -2,6 +2,7 @@ package manifests
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"skiff/internal/texts"
 	"skiff/server/manifests/fileset"
 )
 
@@ -40,7 +42,8 @@ type LeftObject struct {
 	Reason string `json:"reason"`
 }
 
-func (c *Cluster) overview(ctx context.Context) (*Overview, error) {
+// overview gets the error of Sync.
+func (c *Cluster) overview(ctx context.Context, unsynced error) (*Overview, error) {
 	files, err := c.Set.Files(ctx)
 	if err != nil {
 		return nil, err
@@ -53,6 +56,9 @@ func (c *Cluster) overview(ctx context.Context) (*Overview, error) {
 	}
 	if o.Problems, err = c.allProblems(ctx, files); err != nil {
 		return nil, err
+	}
+	if unsynced != nil && !errors.Is(unsynced, fileset.ErrChanged) {
+		o.Problems = append(o.Problems, fileset.NewProblem("this server cannot store its manifests and chart archives", unsynced.Error(), "it will retry; see its log"))
 	}
 	return o, c.addDrift(ctx, o, files)
 }
@@ -132,12 +138,8 @@ func copyProblems(files fileset.Files, server, dataDir string, isLegacy func(str
 		}
 	}
 	if len(missing) > 0 {
-		names := strings.Join(missing[:min(len(missing), 3)], ", ")
-		if len(missing) > 3 {
-			names += fmt.Sprintf(" and %d more", len(missing)-3)
-		}
 		list = append(list, fileset.Problem{
-			What: fmt.Sprintf("the folder on %s that had %s is empty, missing or replaced, so nothing was deleted", server, names),
+			What: fmt.Sprintf("the folder on %s that had %s is empty, missing or replaced, so nothing was deleted", server, texts.Some(missing, 3)),
 			Do:   fmt.Sprintf("mount its disk, get the files back with `skiff manifest export --to %s`, or remove them from the cluster with `skiff manifest remove NAME`", dataDir),
 		})
 	}

@@ -2,16 +2,19 @@ package manifests
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/internal/protocol/health"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/manifests/fileset"
 )
@@ -20,8 +23,10 @@ const (
 	// problemsKey has the problems that the leader has found while it applied the files.
 	problemsKey = fileset.Prefix + "problems"
 	// problemsName is the ConfigMap in kube-system that repeats Overview.Problems while there are any, so that
-	// the dashboard can watch them. Events are about it too.
+	// they can be watched. Events are about it too.
 	problemsName = "skiff-manifest-problems"
+	// ProblemsKey is its key in the store.
+	ProblemsKey = "configmaps/kube-system/" + problemsName
 )
 
 // summarize returns the first lasting problem of each file, nil if there is none.
@@ -86,4 +91,17 @@ func problemsObject() *corev1.ConfigMap {
 	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
 		Namespace: metav1.NamespaceSystem, Name: problemsName, Labels: map[string]string{"app.kubernetes.io/managed-by": "skiff"},
 	}}
+}
+
+// Check returns the problems for the problem engine. Finding objects that are missing takes a request for each.
+func (c *Cluster) Check(ctx context.Context) (health.Result, error) {
+	r := health.Result{Period: 5 * time.Minute}
+	o, err := c.overview(ctx, c.Sync(ctx))
+	if err != nil {
+		return r, err
+	}
+	for _, p := range o.Problems {
+		r.Problems = append(r.Problems, health.Warning.Problem("ManifestOutOfSync", p.What, p.Do).Quoting(p.Detail).Of(fmt.Sprintf("%.4x", sha256.Sum256([]byte(p.What)))))
+	}
+	return r, nil
 }

@@ -320,6 +320,9 @@ func (s *Store) commitRemovals(ctx context.Context, ops []store.Op, items []stor
 		return nil
 	}
 	_, err := s.reg.backend.Txn(ctx, ops...)
+	if err == nil {
+		s.observeRemovals(ctx, items)
+	}
 	var conflict *store.ConflictError
 	if !errors.As(err, &conflict) {
 		return s.apiError(err, "")

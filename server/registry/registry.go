@@ -15,8 +15,9 @@ import (
 
 // Registry holds the generic stores of all resources, which share one backend.
 type Registry struct {
-	backend store.Store
-	now     func() time.Time
+	backend  store.Store
+	now      func() time.Time
+	observer Observer
 
 	mu     sync.RWMutex
 	stores map[schema.GroupResource]*Store
@@ -281,4 +282,15 @@ func (r reader) List(ctx context.Context, resource schema.GroupResource, namespa
 		objects = append(objects, obj)
 	}
 	return objects, nil
+}
+
+// Resources returns those that have a store, and whether each has namespaces.
+func (r *Registry) Resources() map[schema.GroupResource]bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	all := make(map[schema.GroupResource]bool, len(r.stores))
+	for name, s := range r.stores {
+		all[name] = s.res.Namespaced
+	}
+	return all
 }

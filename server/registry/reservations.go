@@ -21,10 +21,10 @@ type reservationError struct{ error }
 func (r reservationError) Unwrap() error        { return r.error }
 func (r reservationError) Is(target error) bool { return target == errReserved }
 
-// commit writes an object and its changed reservations in one transaction, and returns the
+// write stores an object and its changed reservations in one transaction, and returns the
 // object's revision. obj is nil on delete, old is nil on create. The transaction also has the
 // others, whose conflicts are errOtherChanged.
-func (s *Store) commit(ctx context.Context, op store.Op, obj, old Object, others ...store.Op) (int64, error) {
+func (s *Store) write(ctx context.Context, op store.Op, obj, old Object, others ...store.Op) (int64, error) {
 	if s.res.Strategy.Reservations == nil && len(others) == 0 {
 		revisions, err := s.reg.backend.Txn(ctx, op)
 		if err != nil {

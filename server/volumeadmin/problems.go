@@ -22,10 +22,10 @@ func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 		}
 		switch present := o.after[c.Spec.VolumeName]; {
 		case c.Spec.VolumeName == v.Name:
-			list = append(list, volumeapi.Problem{What: fmt.Sprintf("PVC %s is waiting for its volume, which is %s", key, where), Do: "skiff volume undelete " + v.Name})
+			list = append(list, volumeapi.Problem{Name: "VolumeDisplaced", Claim: key, What: fmt.Sprintf("PVC %s is waiting for its volume, which is %s", key, where), Do: "skiff volume undelete " + v.Name})
 		case present != nil && !volumeapi.IsChosen(present):
 			list = append(list, volumeapi.Problem{
-				What: fmt.Sprintf("PVC %s has a new volume, while node %s has an earlier one that is %s", key, v.Node, where),
+				Name: "VolumeDisplaced", Claim: key, What: fmt.Sprintf("PVC %s has a new volume, while node %s has an earlier one that is %s", key, v.Node, where),
 				Do: fmt.Sprintf("to get that one back: skiff volume undelete %s --replace; to continue without it: skiff kubectl annotate pv %s %s=true",
 					key, present.Name, volumeapi.AnnotationChosen),
 			})
@@ -42,8 +42,8 @@ func (o objects) unfinished(volumes []Volume) (list []volumeapi.Problem) {
 	for _, v := range volumes {
 		if v.Chosen && v.State == State(corev1.VolumeAvailable) && o.claims[v.ClaimKey()] == nil {
 			list = append(list, volumeapi.Problem{
-				What: fmt.Sprintf("the undelete of volume %s is not finished: whoever creates PVC %s gets its data", v.Name, v.ClaimKey()),
-				Do:   "run `skiff volume undelete " + v.Name + "` again, with --as for another PVC",
+				Name: "UndeleteUnfinished", Node: v.Node, What: fmt.Sprintf("the undelete of volume %s is not finished: whoever creates PVC %s gets its data", v.Name, v.ClaimKey()),
+				Do: "run `skiff volume undelete " + v.Name + "` again, with --as for another PVC",
 			})
 		}
 	}
@@ -68,8 +68,8 @@ func (o objects) withoutCopies(a *answer) (list []volumeapi.Problem) {
 				used[i], v = v, used[i]
 			}
 			list = append(list, volumeapi.Problem{
-				What: fmt.Sprintf("pods use %s, not its copy %s", used[i].Path, v.Path),
-				Do:   "put old_ before the copy's name; to move the volume to that disk, use `skiff volume move --dir`",
+				Name: "VolumeCopyUnused", What: fmt.Sprintf("pods use %s, not its copy %s", used[i].Path, v.Path),
+				Do: "put old_ before the copy's name; to move the volume to that disk, use `skiff volume move --dir`",
 			})
 		}
 	}
@@ -82,8 +82,8 @@ func stranded(v Volume, answers []answer) []volumeapi.Problem {
 	for _, a := range answers {
 		if slices.ContainsFunc(a.Volumes, func(s volumeapi.Volume) bool { return s.Name == v.Name && s.Deleted.IsZero() }) {
 			return []volumeapi.Problem{{
-				What: fmt.Sprintf("PVC %s needs node %s, which has left the cluster, but node %s has its directory", v.ClaimKey(), v.Node, a.node.Name),
-				Do:   fmt.Sprintf("delete the PVC and PersistentVolume %[1]s, which leaves that directory alone, and run: skiff volume undelete %[1]s", v.Name),
+				Name: "VolumeUnreachable", Claim: v.ClaimKey(), What: fmt.Sprintf("PVC %s needs node %s, which has left the cluster, but node %s has its directory", v.ClaimKey(), v.Node, a.node.Name),
+				Do: fmt.Sprintf("delete the PVC and PersistentVolume %[1]s, which leaves that directory alone, and run: skiff volume undelete %[1]s", v.Name),
 			}}
 		}
 	}
@@ -99,8 +99,8 @@ func (r *Report) unmatched() (list []volumeapi.Problem) {
 			orphans = append(orphans, v)
 		case v.State == Missing && v.Data.Transfer.ID == "":
 			list = append(list, volumeapi.Problem{
-				What: fmt.Sprintf("node %s cannot find the data of PVC %s, which was created in %s", v.Node, v.ClaimKey(), v.Path),
-				Do:   "mount its disk, add its parent directory to the node's volume-dir, or move it into one; if you have moved the data directory, keep the old one until then. Only " + wayBack(v.ClaimKey(), v.Data),
+				Name: "VolumeMissing", Claim: v.ClaimKey(), Node: v.Node, What: fmt.Sprintf("node %s cannot find the data of PVC %s, which was created in %s", v.Node, v.ClaimKey(), v.Path),
+				Do: "mount its disk, add its parent directory to the node's volume-dir, or move it into one; if you have moved the data directory, keep the old one until then. Only " + wayBack(v.ClaimKey(), v.Data),
 			})
 		}
 	}
@@ -111,7 +111,7 @@ func (r *Report) unmatched() (list []volumeapi.Problem) {
 	if len(orphans) > 1 {
 		what += fmt.Sprintf(", and %d more volumes are orphaned", len(orphans)-1)
 	}
-	return append(list, volumeapi.Problem{What: what, Do: "see `skiff volume list`; `skiff volume undelete --all-orphaned` takes the volumes over, and `skiff volume delete VOLUME` moves one to the trash"})
+	return append(list, volumeapi.Problem{Name: "VolumeOrphaned", What: what, Do: "see `skiff volume list`; `skiff volume undelete --all-orphaned` takes the volumes over, and `skiff volume delete VOLUME` moves one to the trash"})
 }
 
 // oneLine bounds a text from a node.

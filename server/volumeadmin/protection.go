@@ -14,6 +14,7 @@ import (
 
 	"skiff/internal/protocol/volumeapi"
 	"skiff/internal/protocol/volumedata"
+	"skiff/internal/texts"
 	"skiff/server/backup"
 )
 
@@ -61,11 +62,11 @@ func (r *Report) addProtection(o objects, classes []storagev1.StorageClass, opti
 		policy, invalid := volumedata.PolicyOf(parameters, claim.Annotations)
 		c := protection{Volume: v, Policy: policy, created: pv.CreationTimestamp.Time}
 		if v.Protected, invalid = !policy.NoBackup, cmp.Or(invalid, missing); invalid != nil {
-			c.add("correct it; until then, no old backup is removed", "has an invalid setting: %v", invalid)
+			c.add("VolumeSettingInvalid", "correct it; until then, no old backup is removed", "has an invalid setting: %s", invalid)
 		}
 		if at, onNode := backup.OnNode(v.Data.Backup.Latest.Target); onNode && v.Protected && options != nil && !reachable(at.Node) {
 			c.overdue = true
-			c.add("bring it back, or change backup-to", "has its backups on node %s, which does not answer or has left the cluster", at.Node)
+			c.add("VolumeBackupFailing", "bring it back, or change backup-to", "has its backups on node %s, which does not answer or has left the cluster", at.Node).Node = at.Node
 		}
 		c.check(options)
 		switch r.Problems = append(r.Problems, c.problems...); {
@@ -81,7 +82,7 @@ func (r *Report) addProtection(o objects, classes []storagev1.StorageClass, opti
 	r.Backups = summarize(options != nil, len(saved), unsaved, sameDisk)
 	if len(sameDisk) > 0 {
 		r.Problems = append(r.Problems, volumeapi.Problem{
-			What: "all backups of PVC " + some(sameDisk) + " are on the disk that they protect", Do: "set backup-to to another disk, another node (node://NAME) or a bucket",
+			Name: "BackupsOnSameDisk", What: "all backups of PVC " + some(sameDisk) + " are on the disk that they protect", Do: "set backup-to to another disk, another node (node://NAME) or a bucket",
 		})
 	}
 }
@@ -98,12 +99,7 @@ func summarize(configured bool, saved int, unsaved, sameDisk []string) string {
 	return ""
 }
 
-func some(names []string) string {
-	if len(names) > maxProblems {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxProblems], ", "), len(names)-maxProblems)
-	}
-	return strings.Join(names, ", ")
-}
+func some(names []string) string { return texts.Some(names, maxProblems) }
 
 // protection finds what is wrong with the copies of one volume.
 type protection struct {
@@ -114,22 +110,30 @@ type protection struct {
 	problems []volumeapi.Problem
 }
 
-func (c *protection) add(do, format string, args ...any) {
-	c.problems = append(c.problems, volumeapi.Problem{What: "PVC " + c.ClaimKey() + " " + fmt.Sprintf(format, args...), Do: do})
+// add adds a problem. What follows the last colon of format is a quote.
+func (c *protection) add(name, do, format string, args ...any) *volumeapi.Problem {
+	p := volumeapi.Problem{Name: name, Claim: c.ClaimKey(), Node: c.Node, What: "PVC " + c.ClaimKey() + " " + fmt.Sprintf(format, args...), Do: do}
+	if strings.HasSuffix(format, ": %s") {
+		p.Quote = fmt.Sprint(args[len(args)-1])
+	}
+	c.problems = append(c.problems, p)
+	return &c.problems[len(c.problems)-1]
 }
 
 func (c *protection) check(options *backup.VolumeOptions) {
 	s, claim := c.Data, c.ClaimKey()
 	switch t := s.Transfer; {
 	case t.Error != "":
-		c.add("it is tried again; or restore another backup, or run: skiff volume cancel "+claim, "is waiting for the %s, which fails: %s", t, t.Error)
+		c.add("VolumeTransferPending", "it is tried again; or restore another backup, or run: skiff volume cancel "+claim, "is waiting for the %s, which fails: %s", t, t.Error)
 	case t.Empty || t.ID != "" && c.State != State(corev1.VolumeBound):
-		c.add("wait; `skiff volume list` shows how far it is", "is waiting for the %s", t)
+		c.add("VolumeTransferPending", "wait; `skiff volume list` shows how far it is", "is waiting for the %s", t).Passing = true
 	case s.Elsewhere != "":
-		c.add(fmt.Sprintf("compare them, and if that one is right: skiff volume failover %s --node %s; otherwise rename its directory, and restart skiff there", claim, s.Elsewhere),
+		c.add("VolumeOnTwoNodes", fmt.Sprintf("compare them, and if that one is right: skiff volume failover %s --node %s; otherwise rename its directory, and restart skiff there", claim, s.Elsewhere),
 			"belongs on node %s, but node %s says that it has its data too, as after a restore of the cluster to a time before a move", c.Node, s.Elsewhere)
-	case c.State == Unknown && (options != nil || !s.Standby.Time.IsZero()):
-		c.add("bring the node back or, "+wayBack(claim, s), "is on node %s, which does not answer or lacks a disk", c.Node)
+	case c.deserted:
+		c.add("VolumeUnreachable", "join that node again under its name or, "+wayBack(claim, s), "is on node %s, which has left the cluster", c.Node)
+	case c.State == Unknown:
+		c.add("VolumeUnreachable", "bring the node back or, "+wayBack(claim, s), "is on node %s, which does not answer or lacks a disk", c.Node)
 	case c.State != Missing:
 		c.checkStandby()
 		switch {
@@ -137,7 +141,7 @@ func (c *protection) check(options *backup.VolumeOptions) {
 		case options != nil:
 			c.checkBackup(cmp.Or(c.Interval, options.Interval))
 		case !s.Backup.Latest.Time.IsZero():
-			c.add("set it again, or annotate the PVC with "+volumedata.Prefix+"backup=false", "is no longer backed up, because no server has backup-to")
+			c.add("VolumeBackupFailing", "set it again, or annotate the PVC with "+volumedata.Prefix+"backup=false", "is no longer backed up, because no server has backup-to")
 		}
 	}
 }
@@ -150,14 +154,14 @@ func (c *protection) checkBackup(interval time.Duration) {
 	}
 	switch c.overdue = interval > 0 && time.Since(cmp.Or(b.Latest.Time, c.created.Add(-2*interval))) > 2*interval+backupGrace; {
 	case b.Error != "":
-		c.add("correct that, and run: "+retry, "%s, and the last attempt has failed: %s", last, b.Error)
+		c.add("VolumeBackupFailing", "correct that, and run: "+retry, "%s, and the last attempt has failed: %s", last, b.Error)
 	case c.overdue:
-		c.add(retry, "%s", last)
+		c.add("VolumeBackupFailing", retry, "%s", last)
 	case b.Warning != "":
-		c.add(fmt.Sprintf("raise its annotation %smax-freeze, or use XFS or Btrfs; set it to 0 if a hook makes a dump", volumedata.Prefix), "has a backup that may not be consistent: %s", b.Warning)
+		c.add("VolumeBackupInconsistent", fmt.Sprintf("raise its annotation %smax-freeze, or use XFS or Btrfs; set it to 0 if a hook makes a dump", volumedata.Prefix), "has a backup that may not be consistent: %s", b.Warning)
 	}
 	if b.Damage != "" {
-		c.add("check that disk, and run: "+retry+" --verify", "has had damaged backups: %s", b.Damage)
+		c.add("VolumeBackupDamaged", "check that disk, and run: "+retry+" --verify", "has had damaged backups: %s", b.Damage)
 	}
 }
 
@@ -166,8 +170,8 @@ func (c *protection) checkStandby() {
 	switch {
 	case !c.Standby:
 	case s.Time.IsZero():
-		c.add(do, "has no standby yet: %s", cmp.Or(s.Error, "it is being copied"))
+		c.add("StandbyStale", do, "has no standby yet: %s", cmp.Or(s.Error, "it is being copied")).Passing = s.Error == ""
 	case s.Error != "" || time.Since(s.Time) > 2*c.StandbyInterval+standbyGrace:
-		c.add(do, "has a standby of %s on node %s: %s", ago(s.Time), s.Node, cmp.Or(s.Error, "copying takes longer than its interval"))
+		c.add("StandbyStale", do, "has a standby of %s on node %s: %s", ago(s.Time), s.Node, cmp.Or(s.Error, "copying takes longer than its interval")).Node = s.Node
 	}
 }

@@ -50,6 +50,9 @@ type Volume struct {
 	// Protected is true if it has a claim that has not opted out of backups.
 	Protected bool              `json:"protected,omitempty"`
 	Data      volumedata.Status `json:"data,omitzero"`
+
+	// deserted is true if its node has left the cluster.
+	deserted bool
 }
 
 // ClaimKey returns NAMESPACE/NAME of the volume's claim, or of its last one.
@@ -64,6 +67,8 @@ type Report struct {
 	Problems []volumeapi.Problem `json:"problems"`
 	// Backups says in one line which volumes are backed up, "" if there are none.
 	Backups string `json:"backups,omitempty"`
+
+	nodes int
 }
 
 // answer is what a node has said.
@@ -161,7 +166,7 @@ func (s *Server) askNodes(ctx context.Context) ([]answer, error) {
 
 // compare returns the report for what the nodes and the cluster have.
 func compare(answers []answer, o objects) *Report {
-	r := &Report{Volumes: []Volume{}, Unasked: map[string]string{}, Problems: []volumeapi.Problem{}}
+	r := &Report{Volumes: []Volume{}, Unasked: map[string]string{}, Problems: []volumeapi.Problem{}, nodes: len(answers)}
 	hosts, listed := map[string]*answer{}, map[string]bool{}
 	for i := range answers {
 		a := &answers[i]
@@ -178,7 +183,7 @@ func compare(answers []answer, o objects) *Report {
 			}
 		}
 		for _, p := range a.Problems[:min(len(a.Problems), maxProblems)] {
-			r.Problems = append(r.Problems, volumeapi.Problem{What: "node " + a.node.Name + ": " + oneLine(p.What), Do: oneLine(p.Do)})
+			r.Problems = append(r.Problems, o.fromNode(a.node, p))
 		}
 	}
 	for name, pv := range o.after {
@@ -191,7 +196,7 @@ func compare(answers []answer, o objects) *Report {
 				v.State = Missing
 			}
 		} else {
-			r.Problems = append(r.Problems, stranded(v.claimedAs(pv), answers)...)
+			v.deserted, r.Problems = true, append(r.Problems, stranded(v.claimedAs(pv), answers)...)
 		}
 		if !listed[v.Node+"/"+name] {
 			r.Volumes = append(r.Volumes, v.claimedAs(pv))

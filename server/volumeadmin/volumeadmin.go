@@ -31,6 +31,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 
+	"skiff/internal/protocol/health"
 	"skiff/internal/protocol/volumeapi"
 	"skiff/server/api/adminapi"
 	"skiff/server/backup/nsrestore"
@@ -64,6 +65,8 @@ type Server struct {
 	Nodes        volumeapi.Client
 	Repositories *volumerepo.Service
 	Archives     nsrestore.Reader
+	// Record, if not nil, adds to the history.
+	Record func(ctx context.Context, kind string, about health.Object, text string)
 }
 
 // ServeHTTP implements http.Handler.
@@ -101,15 +104,16 @@ func (s *Server) answerData(r *http.Request, verb string) (any, error) {
 
 func (s *Server) answer(r *http.Request) (any, error) {
 	var do func(context.Context, *found, Order) (any, error)
+	var done string
 	switch r.Method + " " + strings.TrimPrefix(r.URL.Path, Path) {
 	case "GET ":
 		return s.report(r.Context())
 	case "POST undelete":
 		do = s.undelete
 	case "POST delete":
-		do = s.delete
+		do, done = s.delete, "was moved to the trash"
 	case "POST purge":
-		do = s.purge
+		do, done = s.purge, "was erased from the trash"
 	default:
 		return nil, adminapi.ErrMethod(r)
 	}
@@ -121,7 +125,11 @@ func (s *Server) answer(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return do(r.Context(), v, o)
+	result, err := do(r.Context(), v, o)
+	if err == nil && done != "" && s.Record != nil {
+		s.Record(r.Context(), "Deleted", health.Core("PersistentVolume", "", v.Name), fmt.Sprintf("volume %s of PVC %s/%s %s on node %s", v.Name, v.Namespace, v.Claim, done, o.Node))
+	}
+	return result, err
 }
 
 // found is the volume that an order is about.

@@ -135,6 +135,26 @@ func TestInstallUpgrade(t *testing.T) {
 	b.must("skiff", "uninstall", "--yes", "--delete-data")
 }
 
+// TestInstallEdited edits the configuration file of a service by hand.
+func TestInstallEdited(t *testing.T) {
+	t.Parallel()
+	b := newInstallable(t, container.Systemd, nil)
+	b.must(b.downloaded, "install", "--node-name", "box")
+	edit := func(line string) { b.must("sh", "-c", "printf 'node-name: box\\n"+line+"\\n' >/etc/skiff/config.yaml") }
+	edit("max-pods: 7")
+	b.must("skiff", "install")
+	b.must("skiff", "kubectl", "wait", "node/box", "--for=jsonpath={.status.capacity.pods}=7")
+	edit("max-pod: 8")
+	b.must("skiff", "kubectl", "create", "configmap", "kept")
+
+	edit("data-dir: /var/lib/skif")
+	b.Reboot()
+	b.must("timeout", "60", "sh", "-c", "until skiff status | grep -q \"/var/lib/skif has no cluster, and this box's is in /var/lib/skiff\"; do sleep 0.2; done; ! test -e /var/lib/skif")
+	edit("")
+	b.must("timeout", "60", "sh", "-c", "until skiff kubectl get configmap kept; do sleep 0.2; done")
+	b.must("skiff", "uninstall", "--yes", "--delete-data")
+}
+
 // TestInstallMoved moves the data directory of a service, and installs it again over what an uninstall has kept.
 func TestInstallMoved(t *testing.T) {
 	t.Parallel()

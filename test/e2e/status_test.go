@@ -26,7 +26,7 @@ func TestStatus(t *testing.T) {
 
 	h.Kubectl("run", "bad", "--image=skiff.test/none:v1", "--image-pull-policy=Never", `--overrides={"spec":{"nodeName":"two"}}`)
 	for box, want := range map[*host.Host]string{
-		h: "pod default/bad: ErrImageNeverPull", two: "on a server: skiff kubectl describe pod -n default bad",
+		h: "pod default/bad cannot get the image skiff.test/none:v1", two: "run on node two: skiff images import FILE",
 	} {
 		eventually(t, "the pod is reported on "+box.NodeName, func() error {
 			if out := box.Run("skiff", "status").Stdout; !strings.Contains(out, want) {

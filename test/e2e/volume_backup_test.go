@@ -78,7 +78,7 @@ func TestWikiOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	c := newBoxes(t, host.Config{})
 	one, k := c.servers[0], keeper{c.servers[1], t}
-	write(t, one.ConfigFile, string(sure(os.ReadFile(one.ConfigFile)))+"backup-to: node://three\n")
+	configure(t, one, "backup-to: node://three")
 	c.start(t)
 	for _, h := range c.servers {
 		h.ImportBox()

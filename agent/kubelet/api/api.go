@@ -127,6 +127,7 @@ func (s *Server) routes() {
 	s.mux.HandleFunc("GET /metrics/cadvisor", s.text(s.stats.Cadvisor))
 	s.mux.HandleFunc("GET "+resourcemetrics.Path, s.usage)
 	s.mux.HandleFunc("GET "+resourcemetrics.HistoryPath, s.history)
+	s.mux.HandleFunc("GET "+resourcemetrics.MeansPath, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.stats.Means()) })
 }
 
 // ServeHTTP implements http.Handler.

@@ -63,13 +63,13 @@ func (m *Manager) Inventory() (volumeapi.Inventory, error) {
 		live, trash, err := d.read(dir)
 		if err != nil {
 			what, do, _ := strings.Cut(err.Error(), ": ")
-			inv.Incomplete, inv.Problems = true, append(inv.Problems, volumeapi.Problem{What: what, Do: do})
+			inv.Incomplete, inv.Problems = true, append(inv.Problems, volumeapi.Problem{Name: "VolumeDiskMissing", What: what, Do: do})
 			continue
 		}
 		for _, v := range live {
 			if m.isHeld(v.Path) {
 				inv.Problems = append(inv.Problems, volumeapi.Problem{
-					What: fmt.Sprintf("volume %s of PVC %s/%s exceeded its size when the disk filled up, so no pod can mount it until it fits", v.Name, v.Namespace, v.Claim), Do: heldAdvice,
+					Name: "VolumeOverSize", Claim: v.Namespace + "/" + v.Claim, What: fmt.Sprintf("volume %s of PVC %s/%s exceeded its size when the disk filled up, so no pod can mount it until it fits", v.Name, v.Namespace, v.Claim), Do: heldAdvice,
 				})
 			}
 		}
@@ -87,7 +87,7 @@ func (m *Manager) Inventory() (volumeapi.Inventory, error) {
 		}
 		if s, err := dir.space(); err == nil && (s.isShort() || m.evictsFor(s)) {
 			inv.Problems = append(inv.Problems, volumeapi.Problem{
-				What: fmt.Sprintf("the disk with %s has only %s free, and its trash uses %s", dir, printable.Bytes(s.free), printable.Bytes(bytes)), Do: MakeRoom,
+				Name: "TrashFillsDisk", What: fmt.Sprintf("the disk with %s has only %s free, and its trash uses %s", dir, printable.Bytes(s.free), printable.Bytes(bytes)), Do: MakeRoom,
 			})
 		}
 	}
@@ -109,12 +109,12 @@ func (m *Manager) trashProblems() (list []volumeapi.Problem) {
 	defer m.mu.Unlock()
 	for _, namespace := range slices.Sorted(maps.Keys(m.refusals)) {
 		if r := m.refusals[namespace]; time.Since(r.at) <= refusalAge {
-			list = append(list, volumeapi.Problem{What: r.why, Do: "wait until they expire or, if nobody needs them, run: " + purgeCommand(namespace)})
+			list = append(list, volumeapi.Problem{Name: "TrashOverShare", What: r.why, Do: "wait until they expire or, if nobody needs them, run: " + purgeCommand(namespace)})
 		}
 	}
 	if m.sweepErr != nil {
 		first, _, _ := strings.Cut(m.sweepErr.Error(), "\n")
-		list = append(list, volumeapi.Problem{What: "the trash cannot be updated: " + first, Do: "check the disk; the node tries again every minute"})
+		list = append(list, volumeapi.Problem{Name: "TrashFailing", What: "the trash cannot be updated: " + first, Do: "check the disk; the node tries again every minute"})
 	}
 	return list
 }

@@ -66,6 +66,21 @@ func (c *Collector) History(pods []string, minutes bool) *resourcemetrics.Histor
 	return sum
 }
 
+// Means returns the usage of the last minutes.
+func (c *Collector) Means() resourcemetrics.Means {
+	c.Record()
+	c.history.mu.Lock()
+	defer c.history.mu.Unlock()
+	means := resourcemetrics.Means{Pods: map[string]*resourcemetrics.Sample{}}
+	for id, s := range c.history.series {
+		minutes := s.history(true).Minutes
+		means.Pods[id] = resourcemetrics.Mean(minutes[:min(len(minutes), resourcemetrics.MeanMinutes)])
+	}
+	means.Node = means.Pods[nodeKey]
+	delete(means.Pods, nodeKey)
+	return means
+}
+
 func (h *history) add(readings map[string]reading) {
 	for id, r := range readings {
 		if s := h.series[id]; s != nil {

@@ -1,7 +1,6 @@
 package stats
 
 import (
-	"math"
 	"time"
 
 	"skiff/internal/protocol/resourcemetrics"
@@ -28,35 +27,13 @@ func (r reading) since(before reading) resourcemetrics.Sample {
 	}
 }
 
-// packed is a Sample in half of its size. Each value is a float32 without its sign and its last 15 bits, which is
-// accurate to 0.2 %.
-type packed [5]uint16
-
-// unmeasured stands for a minute without a sample. Its first value is not a number.
-var unmeasured = packed{math.MaxUint16}
-
-func pack(s resourcemetrics.Sample) (p packed) {
-	for i, v := range [...]float32{s.CPU, s.Memory, s.Disk, s.Received, s.Sent} {
-		p[i] = uint16((math.Float32bits(v) + 1<<14) >> 15)
-	}
-	return p
-}
-
-func (p packed) sample() *resourcemetrics.Sample {
-	if p == unmeasured {
-		return nil
-	}
-	at := func(i int) float32 { return math.Float32frombits(uint32(p[i]) << 15) }
-	return &resourcemetrics.Sample{CPU: at(0), Memory: at(1), Disk: at(2), Received: at(3), Sent: at(4)}
-}
-
 // series is the history of a node or a pod.
 type series struct {
 	// minute is the reading with which the current minute began, and recent the one that latest ends with.
 	minute, recent reading
 	latest         *resourcemetrics.Sample
 	// minutes is a ring. The minute with the number n is at n % len(minutes).
-	minutes [resourcemetrics.HistoryMinutes]packed
+	minutes [resourcemetrics.HistoryMinutes]resourcemetrics.Packed
 	// first is the number of the first minute, and current that of the one that has not ended.
 	first, current int
 }
@@ -74,10 +51,10 @@ func (s *series) add(minute int, r reading) {
 		return
 	}
 	for n := max(s.current, minute-len(s.minutes)); n < minute; n++ {
-		s.minutes[n%len(s.minutes)] = unmeasured
+		s.minutes[n%len(s.minutes)] = resourcemetrics.Unmeasured
 	}
 	if r.at.Sub(s.minute.at) >= minWindow {
-		s.minutes[(minute-1)%len(s.minutes)] = pack(r.since(s.minute))
+		s.minutes[(minute-1)%len(s.minutes)] = r.since(s.minute).Pack()
 	}
 	s.minute, s.current = r, minute
 }
@@ -85,7 +62,7 @@ func (s *series) add(minute int, r reading) {
 func (s *series) history(minutes bool) *resourcemetrics.History {
 	h := &resourcemetrics.History{Latest: s.latest}
 	for n := s.current - 1; minutes && n >= max(s.first, s.current-len(s.minutes)); n-- {
-		h.Minutes = append(h.Minutes, s.minutes[n%len(s.minutes)].sample())
+		h.Minutes = append(h.Minutes, s.minutes[n%len(s.minutes)].Unpack())
 	}
 	return h
 }

@@ -62,8 +62,8 @@ func (s Settings) Fingerprint() string { return fmt.Sprintf("%.8x", sha256.Sum25
 // data at risk. A new flag is not among them until somebody has decided so.
 var revertible = []string{
 	"acme-", "advertise-address", "cloud-provider", "cluster-", "container-log-", "cpu-", "default-", "enforce-node-allocatable",
-	"eviction-", "goaway-chance", "https-port", "kube-reserved", "load-balancer-pool", "log-", "max-", "memory-", "mtu", "namespace-memory",
-	"node-interface", "node-ip", "node-label", "node-monitor-", "node-name", "node-taint", "reserved-", "service-cidr", "shutdown-",
+	"event-ttl", "eviction-", "goaway-chance", "https-port", "kube-reserved", "load-balancer-pool", "log-", "max-", "memory-", "mtu", "namespace-memory",
+	"node-interface", "node-ip", "node-label", "node-monitor-", "node-name", "node-taint", "notify", "reserved-", "service-cidr", "shutdown-",
 	"system-reserved", "tls-san", "topology-",
 }
 

@@ -13,6 +13,8 @@ import (
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/runstate"
 	"skiff/internal/printable"
+	"skiff/internal/protocol/health"
+	"skiff/internal/texts"
 )
 
 // Report is what `skiff status` shows.
@@ -35,42 +37,24 @@ type Report struct {
 	// Witness is set for a server that only votes.
 	Witness bool `json:"witness,omitempty"`
 	// Cluster is nil if this box cannot ask a server about it.
-	Cluster *Cluster `json:"cluster,omitempty"`
+	Cluster *health.Summary `json:"cluster,omitempty"`
+	// Unknown is set if the state of nodes and applications is not known.
+	Unknown bool `json:"unknown,omitempty"`
 	// Problems are sorted by importance.
-	Problems []Problem `json:"problems"`
+	Problems []health.Problem `json:"problems"`
+	// All makes Write show all of them in full.
+	All bool `json:"-"`
 
 	// step is the last completed step of a start.
 	step string
-	// unknown is set if only root may know whether there is a server or agent.
-	unknown bool
-	// unchecked is set if the user may not read the cluster.
-	unchecked bool
+	// hidden is set if only root may know whether there is a server or agent.
+	hidden bool
+	// unchecked says why the cluster cannot be asked.
+	unchecked string
+	// remote is set if the cluster is elsewhere.
+	remote bool
 	// superseded is set if another half of the cluster has superseded this server's.
 	superseded bool
-}
-
-// Cluster counts what is in the cluster. On an agent, this is only its own node and pods.
-type Cluster struct {
-	Nodes      int `json:"nodes"`
-	ReadyNodes int `json:"readyNodes"`
-	Pods       int `json:"pods"`
-	// Servers is 0 on an agent.
-	Servers          int    `json:"servers,omitempty"`
-	ReachableServers int    `json:"reachableServers,omitempty"`
-	Leader           string `json:"leader,omitempty"`
-	// Etcd is set if the state is in an external etcd, so that the servers do not vote.
-	Etcd bool `json:"etcd,omitempty"`
-	// Backups says which volumes are backed up.
-	Backups string `json:"backups,omitempty"`
-	// TrashedVolumes is the number of volumes in the trash of all nodes, and TrashBytes the disk space that they take.
-	TrashedVolumes int   `json:"trashedVolumes,omitempty"`
-	TrashBytes     int64 `json:"trashBytes,omitempty"`
-}
-
-// Problem is something that is wrong, and what to do about it. Both have one line.
-type Problem struct {
-	What string `json:"problem"`
-	Do   string `json:"whatToDo,omitempty"`
 }
 
 // Exit codes of `skiff status`. The last two are those that the Linux Standard Base defines for the
@@ -87,9 +71,9 @@ func (r *Report) ExitCode() int {
 	switch {
 	case r.Running && r.Phase != runstate.Ready && r.Phase != "", !r.Running && r.Role != "":
 		return ExitDown
-	case r.unknown:
+	case r.hidden && !r.remote:
 		return ExitUnknown
-	case r.Role == "":
+	case r.Role == "" && r.Cluster == nil:
 		return ExitDown
 	case len(r.Problems) > 0:
 		return ExitProblems
@@ -115,7 +99,7 @@ func (r *Report) Write(w io.Writer, now time.Time) error {
 		fmt.Fprintf(table, "witness\t%s\n", r.process(now))
 	case r.Role != "":
 		fmt.Fprintf(table, "%s\t%s\n", r.Role, r.process(now))
-	case !r.unknown:
+	case !r.hidden && r.Cluster == nil:
 		fmt.Fprintln(w, "There is no server or agent on this box.")
 	}
 	switch {
@@ -124,8 +108,8 @@ func (r *Report) Write(w io.Writer, now time.Time) error {
 	case r.Node != "" && r.Running:
 		fmt.Fprintf(table, "node\t%s\n", r.Node)
 	}
-	if r.Cluster != nil && r.Role != datadir.Agent {
-		fmt.Fprintf(table, "cluster\t%s\n", r.Cluster)
+	if r.Cluster != nil && r.Cluster.Servers > 0 {
+		fmt.Fprintf(table, "cluster\t%s\n", r.summary())
 		if r.Cluster.Backups != "" {
 			fmt.Fprintf(table, "backups\t%s\n", printable.Text(r.Cluster.Backups))
 		}
@@ -143,29 +127,57 @@ func (r *Report) Write(w io.Writer, now time.Time) error {
 		verdict := "Nothing is wrong."
 		if r.ExitCode() != ExitOK {
 			verdict = "It is not ready, so the cluster was not checked."
-		} else if r.unchecked {
-			verdict = "The cluster was not checked: run this with sudo."
+		} else if r.unchecked != "" {
+			verdict = "The cluster was not checked: " + r.unchecked + "."
 		}
 		_, err := fmt.Fprintln(w, "\n"+verdict)
 		return err
 	}
-	if !r.unknown {
+	if !r.hidden {
 		fmt.Fprintln(w)
 	}
-	return r.writeProblems(w)
+	return r.writeProblems(w, now)
 }
 
 // writeProblems writes each problem above what to do about it, because both can be long.
-func (r *Report) writeProblems(w io.Writer) error {
+func (r *Report) writeProblems(w io.Writer, now time.Time) error {
 	text := count(len(r.Problems), "problem") + ":\n"
-	for _, p := range r.Problems[:min(maxProblems, len(r.Problems))] {
-		text += fmt.Sprintf("  %s\n    %s\n", printable.Text(p.What), printable.Text(p.Do))
+	for i, p := range r.Problems {
+		if i == maxProblems && !r.All {
+			text += fmt.Sprintf("  and %d more: skiff status --all\n", len(r.Problems)-i)
+			break
+		}
+		text += r.describe(p, "  ")
+		if !p.Since.IsZero() {
+			text += fmt.Sprintf("    (%s, %s, for %s%s)\n", p.Name, p.Severity, duration.HumanDuration(max(now.Sub(p.Since), 0)), extent(p))
+		}
+		for _, s := range p.Symptoms {
+			text += r.describe(s, "    - ")
+		}
 	}
-	if more := len(r.Problems) - maxProblems; more > 0 {
-		text += fmt.Sprintf("  and %d more: skiff status -o json\n", more)
-	}
-	_, err := io.WriteString(w, text)
+	_, err := io.WriteString(w, printable.Text(text))
 	return err
+}
+
+func (r *Report) describe(p health.Problem, indent string) string {
+	// Errors begin with what failed, and end with the cause.
+	if runes := []rune(p.Detail); len(runes) > 240 && !r.All {
+		p.Detail = string(runes[:60]) + "…" + string(runes[len(runes)-179:])
+	}
+	if p.Detail != "" {
+		p.Cause += ": " + p.Detail
+	}
+	return fmt.Sprintf("%s%s\n%*s  %s\n", indent, p.Cause, len(indent), "", p.Advice)
+}
+
+func extent(p health.Problem) (text string) {
+	if p.Pods > 1 {
+		text = ", " + count(p.Pods, "pod")
+	}
+	if len(p.Applications) > 0 {
+		text += "; affects " + texts.Some(p.Applications, 5)
+	}
+	return text
 }
 
 // process describes the process in one line.
@@ -205,8 +217,12 @@ func count(n int, thing string) string {
 	return strconv.Itoa(n) + " " + thing
 }
 
-func (c *Cluster) String() string {
+func (r *Report) summary() string {
+	c := r.Cluster
 	text := fmt.Sprintf("%d of %s ready, %s", c.ReadyNodes, count(c.Nodes, "node"), count(c.Pods, "pod"))
+	if r.Unknown {
+		text = "state of " + count(c.Nodes, "node") + " and their pods unknown"
+	}
 	if c.Servers > 1 {
 		text += fmt.Sprintf(", %d of %d servers reachable", c.ReachableServers, c.Servers)
 		if c.Leader != "" {

@@ -15,7 +15,7 @@ import (
 // marker (see checkUnused), which is the proof that Skiff has made it.
 var state = slices.Concat(
 	[]string{
-		EndedTokensFile, EncryptionKeyFile, ClusterFile, SeenFile, "recovered", ReplacingDir, LastGoodConfigFile, "upgrade.json", "stuck.txt",
+		EndedTokensFile, EncryptionKeyFile, ClusterFile, SeenFile, "recovered", ReplacingDir, LastGoodConfigFile, RunningFile, "upgrade.json", "stuck.txt",
 		"assignments.json", "claims.json", "devices.json", "image-pulls.json", "imported-images.json",
 		"cni/net.d/10-skiff.conflist",
 		"logs/pods/*_*_" + uuid, "logs/pods/*_*_" + hex(32), logLinks,

@@ -61,3 +61,6 @@ func Store(dir string) string { return filepath.Join(dir, StoreDir) }
 
 // LastGoodConfigFile has the settings of the configuration file with which the last start has succeeded.
 const LastGoodConfigFile = "last-good-config.yaml"
+
+// RunningFile exists from the start of a server or agent until it has stopped in order.
+const RunningFile = "skiff.running"

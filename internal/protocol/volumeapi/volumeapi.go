@@ -139,4 +139,11 @@ type Volume struct {
 type Problem struct {
 	What string `json:"problem"`
 	Do   string `json:"whatToDo"`
+	// Name is that of a health.Problem, and Claim is NAMESPACE/NAME if it is about one.
+	Name  string `json:"name,omitempty"`
+	Claim string `json:"claim,omitempty"`
+
+	// Servers set these: the node that it depends on, the end of What if that is another program's text, and whether it is likely to pass.
+	Node, Quote string `json:"-"`
+	Passing     bool   `json:"-"`
 }

@@ -90,6 +90,7 @@ func (c *caller) outcome(ctx context.Context, inv *invocation, w *write, took ti
 	var refused rejection
 	switch {
 	case err == nil:
+		c.metrics.setFailure(inv.hook, nil)
 		c.metrics.observe(inv, w, took, 200, "")
 		return nil
 	case errors.As(err, &refused):
@@ -99,6 +100,9 @@ func (c *caller) outcome(ctx context.Context, inv *invocation, w *write, took ti
 		c.metrics.observe(inv, w, took, 0, "apiserver_internal_error")
 		return err
 	case !inv.ignoreFailure:
+		if ctx.Err() == nil { // any client can hang up
+			c.metrics.setFailure(inv.hook, failed.err)
+		}
 		c.metrics.observe(inv, w, took, failed.code, "calling_webhook_error")
 		return apierrors.NewInternalError(failed)
 	}

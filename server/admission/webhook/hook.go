@@ -3,6 +3,7 @@ package webhook
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
@@ -40,6 +41,8 @@ type hook struct {
 	timeout   time.Duration
 	versions  []string
 	reinvoked bool
+	// closed is set when its configuration has changed.
+	closed atomic.Bool
 
 	selectors func() (namespaces, objects labels.Selector, err error)
 	condition func() matchconditions.Matcher
@@ -120,6 +123,7 @@ func newMutatingHook(cfg *Config, configuration string, index int, w *admissionv
 
 // close closes the hook's idle connections.
 func (h *hook) close() {
+	h.closed.Store(true)
 	if c, err := h.connect(); err == nil {
 		c.Close()
 	}

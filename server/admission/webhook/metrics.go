@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -12,6 +13,8 @@ import (
 type Metrics struct {
 	duration                      *prometheus.HistogramVec
 	requests, rejections, ignored *prometheus.CounterVec
+	// failures has a failure for each *hook that blocks writes.
+	failures sync.Map
 }
 
 // NewMetrics returns new metrics.

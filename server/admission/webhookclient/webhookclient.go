@@ -128,6 +128,12 @@ func (c *Client) Post(ctx context.Context, review, out any) error {
 	return nil
 }
 
+// Answers reports whether the webhook's server responds at all, to a request that has no effect.
+func (c *Client) Answers(ctx context.Context) bool {
+	resp, err := c.client.Do((&http.Request{Method: http.MethodHead, URL: &url.URL{Scheme: c.url.Scheme, Host: c.url.Host}}).WithContext(ctx))
+	return err == nil && resp.Body.Close() == nil && resp.StatusCode < http.StatusBadGateway
+}
+
 // Close closes the idle connections.
 func (c *Client) Close() { c.client.CloseIdleConnections() }
 

@@ -5,8 +5,10 @@ import (
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
@@ -125,4 +127,25 @@ func signedBy(key crypto.PublicKey, message, encoded string) bool {
 		return ed25519.Verify(key, []byte(message), signature)
 	}
 	return false
+}
+
+// Prove returns the token for a client certificate; see certificateProof.
+func Prove(pair tls.Certificate, expires time.Time) (token string, err error) {
+	claims, _ := json.Marshal(proofClaims{pair.Certificate, expires.Unix()}) // plain data
+	message := proofPrefix + base64.RawURLEncoding.EncodeToString(claims)
+	var signature []byte
+	switch sum := sha256.Sum256([]byte(message)); key := pair.PrivateKey.(type) {
+	case *ecdsa.PrivateKey:
+		r, s, err := ecdsa.Sign(rand.Reader, key, sum[:])
+		if err != nil {
+			return "", err
+		}
+		size := (key.Params().BitSize + 7) / 8
+		signature = append(r.FillBytes(make([]byte, size)), s.FillBytes(make([]byte, size))...)
+	case *rsa.PrivateKey:
+		signature, err = rsa.SignPKCS1v15(nil, key, crypto.SHA256, sum[:])
+	case ed25519.PrivateKey:
+		signature = ed25519.Sign(key, []byte(message))
+	}
+	return message + "." + base64.RawURLEncoding.EncodeToString(signature), err
 }

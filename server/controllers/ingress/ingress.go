@@ -46,6 +46,8 @@ type Config struct {
 	ReservedPorts []corev1.ContainerPort
 	// IsServer reports whether a node runs one of the cluster's servers.
 	IsServer func(node string) bool
+	// Warnings, if not nil, is kept up to date.
+	Warnings *Warnings
 
 	Client      kubernetes.Interface
 	Dynamic     dynamic.Interface

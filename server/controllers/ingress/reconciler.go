@@ -136,6 +136,9 @@ func list[T any](informer cache.SharedIndexInformer) (objects []*T) {
 
 // report records an event for each new warning.
 func (r *reconciler) report(warnings []translate.Warning) {
+	if r.Warnings != nil {
+		r.Warnings.latest.Store(&current{warnings, r.issuer})
+	}
 	before := r.warned
 	r.warned = make(map[translate.Warning]bool, len(warnings))
 	for _, w := range warnings {

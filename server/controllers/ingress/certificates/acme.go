@@ -7,6 +7,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -67,6 +69,18 @@ func (i *Issuer) reconcileACME(ctx context.Context, host string) (reconcile.Resu
 		i.Events.Eventf(&r.Object, corev1.EventTypeNormal, "CertificateIssued", "%s received a certificate from %s", host, i.ACME.Server)
 	}
 	return i.at(i.nextOrder(secret)), nil
+}
+
+// Failures returns an event for each host whose last order has failed.
+func (i *Issuer) Failures() (list []corev1.Event) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for _, host := range slices.Sorted(maps.Keys(i.requests)) {
+		if r, s := i.requests[host], i.cached(ingressconfig.CertificateName(host)); s != nil && s.Annotations[failuresAnnotation] != "" && i.ACME.applies(host, &r) {
+			list = append(list, corev1.Event{InvolvedObject: r.Object, Reason: "CertificateFailed", Message: "the last order for " + host + " has failed; the next one's event says why"})
+		}
+	}
+	return list
 }
 
 // nextOrder returns when a certificate has to be ordered for a host's Secret.

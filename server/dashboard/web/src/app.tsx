@@ -1,10 +1,11 @@
 import type { ComponentType } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { useMay } from "./api/access";
+import { useHealth, useHealthUpdates } from "./api/health";
 import { codeOf, superseded } from "./api/http";
 import { known } from "./api/resources";
 import { session, signOut } from "./api/session";
-import { offline, useList } from "./api/watch";
+import { useList } from "./api/watch";
 import { href, route } from "./route";
 import { namespace, theme } from "./settings";
 import { useStore } from "./store";
@@ -16,6 +17,7 @@ import { Cluster } from "./views/cluster";
 import { Events } from "./views/events";
 import { Finder } from "./views/finder";
 import { Network, Storage } from "./views/flows";
+import { History } from "./views/history";
 import { Images } from "./views/images";
 import { AllLogs } from "./views/logs";
 import { Nodes } from "./views/nodes";
@@ -30,6 +32,7 @@ const sections = {
   network: Network,
   logs: AllLogs,
   storage: Storage,
+  history: History,
   events: Events,
   nodes: Nodes,
   images: Images,
@@ -52,6 +55,8 @@ function Frame() {
   const View = views.get(parts[0]);
   const [dialog, setDialog] = useState<"" | "menu" | "finder">("");
   const stopped = useStore(superseded);
+  useHealthUpdates();
+  const health = useHealth();
   const main = useRef<HTMLElement>(null);
   const close = () => setDialog("");
   // The tabs of an object are one page.
@@ -95,8 +100,14 @@ function Frame() {
           <span>{t.editor.create}</span>
         </a>
       </header>
-      <main ref={main} tabIndex={-1}>
-        {useStore(offline) && <Notice tone="warn">{t.frame.offline}</Notice>}
+      <main class={health.unknown ? "unknown" : undefined} ref={main} tabIndex={-1}>
+        {health.unknown && !stopped && (
+          <Notice tone="bad">
+            {health.offline
+              ? t.frame.offline
+              : t.frame.unknown(health.error?.message ?? health.report?.problems[0]?.problem ?? "")}
+          </Notice>
+        )}
         {stopped && <Notice tone="bad">{t.frame.superseded(stopped)}</Notice>}
         <Boundary key={page}>{View ? <View /> : <Heading title={t.frame.noSuchPage} />}</Boundary>
         <Announcements />

@@ -1,5 +1,6 @@
 import axe from "axe-core";
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { after, afterEach, describe, it } from "node:test";
 import { env, kubectl, launch, signInAsAdmin } from "./browser";
@@ -91,6 +92,32 @@ describe("the dashboard", () => {
     await see(/Skiff v.*, Kubernetes v1/);
     await press("Download a backup");
     await Promise.all([page.waitForEvent("download"), confirm("Download a backup")]);
+  });
+
+  it("begins with applications, has their history, and finds who uses a ConfigMap", async () => {
+    await go("");
+    const card = page.locator(".applications .card", { has: page.getByRole("heading", { name: "wiki", exact: true }) });
+    await card.getByRole("link", { name: /wiki\.home\.example/ }).waitFor();
+    await card.getByRole("link", { name: "History" }).click();
+    await see("Deployment home/wiki was created with");
+    await look("history");
+    await page.keyboard.press("Control+k");
+    await page.getByLabel("A name or a kind").fill("settings");
+    await page.getByRole("link", { name: /ConfigMap · home/ }).click();
+    await page.getByRole("link", { name: "Deployment wiki" }).waitFor();
+    await button("Restart").waitFor();
+    await look("users");
+  });
+
+  it("signs one other browser in with a link", async () => {
+    const link = execFileSync(env.BINARY, ["dashboard", "--kubeconfig", env.ADMIN], { encoding: "utf8" }).match(/https:\S+/)![0];
+    for (const text of ["Sign out", "This link has been used"]) {
+      const phone = await browser.newPage();
+      await phone.goto(link);
+      await phone.getByText(text).first().waitFor();
+      assert.match(await phone.evaluate("fetch('/ui/skiff-ca.crt').then((r) => r.text())"), /^-----BEGIN CERTIFICATE/);
+      await phone.close();
+    }
   });
 
   it("says when another half of the cluster has superseded this one", async () => {
@@ -201,7 +228,7 @@ describe("the dashboard", () => {
 
   it("says what is wrong, also in the dark and on a phone", async () => {
     await go("");
-    await see("The container main keeps exiting with code 3.");
+    await see("container main keeps exiting with code 3");
     await page.getByRole("img", { name: /Memory over time, at most [1-9]/ }).waitFor();
     if (env.PICTURES) await page.waitForTimeout(30_000); // for the plots to fill
     await look("overview");
@@ -255,7 +282,7 @@ describe("the dashboard", () => {
     const chart = "{apiVersion: helm.cattle.io/v1, kind: HelmChart, metadata: {name: shop}, spec: {chartContent: AAAA}}";
     writeFileSync(`${env.DATA}/manifests/shop.yaml`, `---\n${chart}`);
     writeFileSync(`${env.DATA}/manifests/typo.yaml`, "apiVersion: v1");
-    await see("The manifest typo.yaml cannot be applied.");
+    await see("the manifest typo.yaml cannot be applied");
     await see("not a valid chart");
     rmSync(`${env.DATA}/manifests/typo.yaml`);
     await page.getByText("typo.yaml cannot").waitFor({ state: "detached" });

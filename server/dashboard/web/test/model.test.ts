@@ -4,7 +4,7 @@ import { known, pathOf } from "../src/api/resources";
 import { diff } from "../src/model/diff";
 import { printable, quantity } from "../src/model/format";
 import { merge, mergePatch } from "../src/model/merge";
-import { brokenManifests, diagnosePod } from "../src/model/problems";
+import { uses } from "../src/model/uses";
 import { placeOf } from "../src/model/schema";
 import { overwriteWarning } from "../src/model/source";
 import { stateOf } from "../src/model/state";
@@ -83,20 +83,6 @@ test("YAML means the same as to kubectl", () => {
   });
 });
 
-test("problems of pods", () => {
-  const what = (status: object) =>
-    diagnosePod({ metadata: { name: "a" }, spec: { containers: [{ name: "c", image: "i" }] }, status }, undefined, 0)?.what;
-  const waiting = (reason: string, terminated?: object) =>
-    what({ containerStatuses: [{ name: "c", state: { waiting: { reason } }, lastState: { terminated } }] });
-  assert.equal(waiting("ContainerCreating"), undefined);
-  assert.match(waiting("ImagePullBackOff")!, /image i cannot be pulled/);
-  assert.match(waiting("CrashLoopBackOff", { reason: "OOMKilled", exitCode: 137 })!, /out of memory/);
-  assert.match(
-    what({ conditions: [{ type: "PodScheduled", reason: "Unschedulable", message: "1 Insufficient cpu." }] })!,
-    /enough CPU left/,
-  );
-});
-
 test("a Deployment whose old pods are ready is not fine yet", () => {
   const tone = (status: object) => stateOf("Deployment", { metadata: { name: "a" }, spec: { replicas: 1 }, status })!.tone;
   assert.equal(tone({ replicas: 2, readyReplicas: 1, updatedReplicas: 1 }), "warn");
@@ -110,11 +96,11 @@ test("objects that a manifest or a chart overwrites", () => {
   assert.equal(warning({ "skiff/created-from-manifest": "true" }), undefined);
 });
 
-test("problems of manifests", () => {
-  const shown = (json: string) =>
-    brokenManifests([{ metadata: { name: "a" }, data: { "problems.json": json } }]).map((p) => `${p.what} ${p.advice}`);
-  assert.deepEqual(shown('[{"what": "two has a stale copy", "do": "on two, `touch` it"}, {"what": 1}]'), [
-    "two has a stale copy. On two, touch it.",
-  ]);
-  assert.deepEqual(shown("{"), []);
+test("who uses a ConfigMap or a Secret", () => {
+  const spec = {
+    containers: [{ env: [{ valueFrom: { secretKeyRef: { name: "a" } } }], envFrom: [{ configMapRef: { name: "b" } }] }],
+    volumes: [{ name: "e", secret: { secretName: "c" } }, { projected: { sources: [{ configMap: { name: "d" } }] } }],
+  };
+  const used = (kind: string) => [..."abcde"].filter((name) => uses(spec, kind, name)).join("");
+  assert.deepEqual([used("Secret"), used("ConfigMap")], ["ac", "bd"]);
 });

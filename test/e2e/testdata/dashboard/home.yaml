@@ -18,6 +18,7 @@ spec:
           image: skiff.test/box:v1
           command: [sh, -c, 'echo "<img src=x onerror=alert(1)>"; echo "<script>document.title = localStorage.session</script>" >/tmp/index.html; httpd -h /tmp; i=0; while sleep 1; do i=$((i+1)); echo "GET /pages/$i 200"; done']
           resources: {requests: {cpu: 50m, memory: 64Mi}}
+          envFrom: [{configMapRef: {name: settings}}]
 ---
 apiVersion: apps/v1
 kind: Deployment

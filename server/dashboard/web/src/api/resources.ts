@@ -32,12 +32,6 @@ export const known = {
   slices: of("discovery.k8s.io", "endpointslices", "EndpointSlice"),
 };
 
-/** Skiff's own custom resources. A cluster may lack them. */
-export const custom = {
-  charts: of("helm.cattle.io", "helmcharts", "HelmChart"),
-  upgrades: of("upgrade.skiff.io", "upgrades", "Upgrade", false),
-};
-
 export const apiVersionOf = (r: Resource) => (r.group ? `${r.group}/${r.version}` : r.version);
 export const groupOf = (apiVersion = "v1") => (apiVersion.includes("/") ? apiVersion.split("/")[0] : "");
 export const findKind = (all: Resource[], apiVersion: string | undefined, kind: string) =>

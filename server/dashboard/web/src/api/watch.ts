@@ -22,9 +22,6 @@ export interface Query {
   table?: boolean;
 }
 
-/** Whether the server does not answer, so that what is shown may be out of date. */
-export const offline = new Store(false);
-
 /** Small pages bound the memory that a list takes on the server. */
 const pageSize = "250";
 /** In milliseconds: between two updates of a view, and how long a collection outlives its last viewer. */
@@ -72,7 +69,6 @@ class Collection extends Store<List> {
         // What may be listed but not watched is listed again and again.
         wait = refused ? 15_000 : Math.min(500 * 2 ** failures++, 8000);
         if (code !== 0) this.version = "";
-        if (codeOf(error) === 0) offline.set(true);
         if (!listed && code !== 410) this.set({ items: refused ? [] : this.value.items, loaded: true, error: error as Error });
       }
     }
@@ -107,7 +103,6 @@ class Collection extends Store<List> {
   private async watch(signal: AbortSignal) {
     const url = this.url({ watch: "true", allowWatchBookmarks: "true", timeoutSeconds: "300", resourceVersion: this.version });
     const response = await request(url, this.options(signal));
-    offline.set(false);
     for await (const batch of lines(response)) {
       for (const { type, object } of batch.map((line) => JSON.parse(line))) {
         if (type === "ERROR") throw new ApiError(object.code, object.message);

@@ -3,7 +3,7 @@ import { idOf, keyOf } from "../api/resources";
 import type { Obj, Reference } from "../api/types";
 import { t } from "../text";
 import { bytes, groupBy, quantity } from "./format";
-import { hasEnded, podState, stateOf, type Tone } from "./state";
+import { hasEnded, holds, podState, stateOf, type Tone } from "./state";
 
 export interface Box {
   kind: string;
@@ -155,23 +155,28 @@ export function requestFlows(
   return flows.sort((a, b) => a.rank - b.rank);
 }
 
-function disk({ spec }: Obj): Box {
+/** Only a node that is known to be ready makes its disk green. */
+function disk({ spec }: Obj, nodes?: Obj[]): Box {
   const terms = spec.nodeAffinity?.required?.nodeSelectorTerms?.[0];
   const node = (terms?.matchFields ?? terms?.matchExpressions)?.[0]?.values?.[0];
-  const box = (kind: string, title: string, note: string): Box => ({ kind, title, note, tone: "ok" });
+  const ready = nodes?.some(
+    (n) => [n.metadata.name, n.metadata.labels?.["kubernetes.io/hostname"]].includes(node) && holds(n, "Ready"),
+  );
+  const tone = ready ? "ok" : node && nodes && (spec.local ?? spec.hostPath) ? "bad" : "idle";
+  const box = (kind: string, title: string, note: string): Box => ({ kind, title, note, tone });
   if (spec.local ?? spec.hostPath) return box(t.flows.disk, node ?? t.flows.podsNode, (spec.local ?? spec.hostPath).path);
   if (spec.nfs) return box("NFS", spec.nfs.server, spec.nfs.path);
   if (spec.iscsi) return box("iSCSI", spec.iscsi.targetPortal, spec.iscsi.iqn);
   return spec.csi ? box("CSI", spec.csi.driver, spec.csi.volumeHandle) : box(t.flows.disk, t.flows.otherStorage, "");
 }
 
-function volumeColumns(volume: Obj): Box[][] {
+function volumeColumns(volume: Obj, nodes?: Obj[]): Box[][] {
   const { spec, metadata } = volume;
   const note = t.flows.reclaim(spec.persistentVolumeReclaimPolicy === "Delete");
   const tone = stateOf("PersistentVolume", volume)!.tone;
   return [
     [{ kind: t.flows.volume, title: metadata.name, note, tone, link: linkTo("v1", "PersistentVolume", volume) }],
-    [disk(volume)],
+    [disk(volume, nodes)],
   ];
 }
 
@@ -181,7 +186,7 @@ const claimsOf = (pod: Obj): string[] =>
   );
 
 /** Returns pods → claim → volume → disk for each claim, and if unclaimed is set, the volumes without one. */
-export function dataFlows(pods: Obj[], claims: Obj[], volumes: Obj[], unclaimed: boolean): Flow[] {
+export function dataFlows(pods: Obj[], claims: Obj[], volumes: Obj[], unclaimed: boolean, nodes?: Obj[]): Flow[] {
   const users = groupBy(
     pods.filter((p) => !hasEnded(p)),
     (p) => claimsOf(p).map((name) => keyOf(p.metadata.namespace, name)),
@@ -222,7 +227,7 @@ export function dataFlows(pods: Obj[], claims: Obj[], volumes: Obj[], unclaimed:
     };
     const first = podBoxes(users.get(idOf(claim)));
     users.delete(idOf(claim));
-    return { id: idOf(claim), columns: [first, [box], ...(volume ? volumeColumns(volume) : [[unseen]])] };
+    return { id: idOf(claim), columns: [first, [box], ...(volume ? volumeColumns(volume, nodes) : [[unseen]])] };
   });
   for (const [id, pods] of users) {
     flows.unshift({
@@ -236,7 +241,7 @@ export function dataFlows(pods: Obj[], claims: Obj[], volumes: Obj[], unclaimed:
   for (const volume of unclaimed ? volumes.filter((v) => v.status?.phase !== "Bound") : []) {
     flows.push({
       id: idOf(volume),
-      columns: [podBoxes(), [{ kind: t.flows.claim, title: t.flows.unclaimed, tone: "idle" }], ...volumeColumns(volume)],
+      columns: [podBoxes(), [{ kind: t.flows.claim, title: t.flows.unclaimed, tone: "idle" }], ...volumeColumns(volume, nodes)],
     });
   }
   return flows;

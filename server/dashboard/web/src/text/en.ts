@@ -1,5 +1,4 @@
 const some = (n: number, one: string, many: string) => `${n} ${n === 1 ? one : many}`;
-const problem = (what: string, advice: string) => ({ what, advice });
 
 export const en = {
   sections: {
@@ -8,6 +7,7 @@ export const en = {
     network: "Network",
     storage: "Storage",
     logs: "Logs",
+    history: "History",
     events: "Events",
     nodes: "Nodes",
     images: "Images",
@@ -27,6 +27,7 @@ export const en = {
     themes: { system: "Auto", light: "Light", dark: "Dark" },
     signOut: "Sign out",
     noSuchPage: "There is no such page",
+    unknown: (why: string) => `What you see here may be out of date: ${why}`,
     offline: "The server is not responding, so this may be out of date. The page keeps trying.",
   },
   common: {
@@ -72,7 +73,8 @@ export const en = {
     chooseFile: "Choose a kubeconfig…",
     paste: "Or paste a token or a kubeconfig",
     keep: "Stay signed in on this device",
-    where: "The administrator's is /etc/skiff/kubeconfig.yaml on a server. Its private key does not leave this browser.",
+    where:
+      "For a link that signs you in, run skiff dashboard. The administrator's kubeconfig is /etc/skiff/kubeconfig.yaml on a server. Its private key does not leave this browser.",
     withIssuer: (host: string) => `Sign in with ${host}`,
     ended: "Your session has ended. Sign in again to continue where you were; what you were editing has been kept.",
     refused: "The server does not accept these credentials. They may have expired, or belong to another cluster.",
@@ -87,6 +89,7 @@ export const en = {
     issuerRefused: (why: string) => `The issuer refused to sign you in (${why}). Try again, or ask an administrator.`,
   },
   state: {
+    unknown: "Unknown",
     updating: "Updating",
     running: "Running",
     ready: "Ready",
@@ -115,60 +118,18 @@ export const en = {
     latestEvents: "Latest events",
     allEvents: "All events",
     allNodes: "All nodes",
+    affects: (names: string) => `Affects ${names}`,
     allWell: "Everything is running as it should.",
     readyOf: (all: string) => `of ${all} ready`,
     problems: (n: number) => some(n, "thing needs attention", "things need attention"),
   },
-  problems: {
-    image: (image: string) =>
-      problem(
-        `The image ${image} cannot be pulled.`,
-        "Check its name and the credentials for its registry, or import it with skiff images import.",
-      ),
-    crashes: (name: string, code: number) =>
-      problem(`The container ${name} keeps exiting with code ${code}.`, "Its logs should say why."),
-    cannotStart: (name: string) =>
-      problem(
-        `The container ${name} cannot be started.`,
-        "Check its command, and that the Secrets and ConfigMaps that it uses exist.",
-      ),
-    outOfMemory: (name: string, limit?: string) =>
-      problem(
-        `The container ${name} has run out of memory.`,
-        limit ? `Raise its limit of ${limit}.` : "Its node has too little; move some pods elsewhere.",
-      ),
-    noRoom: (resource: string) => problem(`No node has enough ${resource} left.`, "Lower what the pod requests, or add a node."),
-    noVolume: problem("The pod is waiting for its volume.", "Storage shows what is missing."),
-    noNode: problem("No node fits the pod.", "Check its node selector, affinity and tolerations."),
-    notReady: problem("The pod is running, but is not ready, so it gets no requests.", "Check its readiness probe and its logs."),
-    slowStart: problem("The pod is taking a long time to start.", "Its events show what it is waiting for."),
-    stuck: problem("The pod is stuck in Terminating.", "Check its node and its finalizers."),
-    evicted: problem("The pod was evicted from its node.", "Free memory or disk space there, and create the pod again."),
-    podFailed: problem("The pod has failed.", "Its logs should say why."),
-    noService: (name: string) =>
-      problem(`Requests go to the service ${name}, which does not exist.`, "Create it, or correct the name."),
-    noPods: problem("Its pods cannot be created.", "A quota or a policy may forbid them."),
-    stalled: problem("Its rollout is not progressing.", "Fix the new pods, or roll back under Revisions."),
-    jobFailed: problem("The job has failed.", "Its logs should say why."),
-    noAddress: problem(
-      "The load balancer has no address.",
-      "Check that its ports are free, or that the pool has an address left.",
-    ),
-    claimPending: problem("The PVC has no volume.", "Check its storage class and its size."),
-    claimDeleted: (volume: string) =>
-      problem(
-        "The PVC has been deleted, and loses its volume as soon as its pods end.",
-        `To keep the data, set the reclaim policy of the PersistentVolume ${volume} to Retain. After the pods have ended, an administrator can bind it to a PVC again; for a local volume, use Undelete under Storage.`,
-      ),
-    claimLost: problem("The volume of this PVC is gone.", "Restore the volume, or recreate the PVC."),
-    chartFailed: problem("The Helm chart has failed.", "Correct it or its values; Skiff then tries again."),
-    upgradeFailed: problem("The upgrade has failed.", "Run skiff upgrade on a server for the details."),
-    upgradeBlocked: problem("The upgrade is waiting for a node.", "It continues automatically when it can."),
-    nodeSilent: problem("The node has stopped reporting.", "Check its power and its network, and run skiff status on it."),
-    nodeNotReady: problem("The node cannot run pods.", "Run skiff status on it."),
-    MemoryPressure: problem("The node is running out of memory and evicting pods.", "Set limits, or move some pods elsewhere."),
-    DiskPressure: problem("The node's disk is almost full, so it is evicting pods.", "Free some space on it."),
-    PIDPressure: problem("The node has too many processes.", "Find the pod that starts them."),
+  applications: {
+    critical: "Failing",
+    warning: "Needs attention",
+    open: "Open",
+    backedUp: "backed up",
+    noBackup: "no backup",
+    changes: "Latest changes",
   },
   events: { none: "No recent events.", onlyWarnings: "Only warnings" },
   workloads: {
@@ -227,12 +188,10 @@ export const en = {
     },
   },
   volumes: {
-    kind: "Local volumes",
     trash: "Trash",
     empty: "The trash is empty. The local volumes of deleted PVCs stay here for a while.",
     unclaimed: "Local volumes without a PVC",
     unasked: (nodes: string) => `The volumes on these nodes are unknown, because they are not responding: ${nodes}.`,
-    unreadable: problem("The volumes cannot be checked.", "Run skiff status on a server."),
     node: "Node",
     state: "State",
     deleted: "Deleted",
@@ -281,6 +240,7 @@ export const en = {
     noShell: "This image has no shell. Add a container with one using kubectl debug.",
   },
   usage: {
+    span: "Time shown",
     diskSpace: "Disk in use",
     diskTraffic: "Disk traffic",
     received: "in",
@@ -316,6 +276,7 @@ export const en = {
     requests: "Requests",
     limits: "Limits",
     initContainer: "Init container",
+    usedBy: "Used by",
     reveal: "Reveal",
     hide: "Hide",
   },
@@ -388,7 +349,7 @@ export const en = {
       "The backup contains the cluster's state and keys, but not the data in volumes. If you enter no passphrase, it uses that of the regular backups.",
     schedule: (interval: string, location: string) => `This server makes one every ${interval}, in ${location}`,
     noSchedule: "This server makes no regular backups.",
-    overdue: "The last backup is overdue. The server's log says why.",
+    downloadCA: "Download the CA certificate",
     certificates: "Certificates",
     renewal: "This server renews its certificates automatically.",
     until: "Valid until",

@@ -4,6 +4,7 @@ const paths = {
   network: "M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM12 8v4M6 16v-4h12v4",
   storage: "M4 6c0-4 16-4 16 0s-16 4-16 0v12c0 4 16 4 16 0V6M4 12c0 4 16 4 16 0",
   logs: "M4 6h16M4 10h10M4 14h16M4 18h7",
+  history: "M21 12a9 9 0 11-18 0 9 9 0 0118 0zM12 7v5l3 2",
   events: "M3 12h4l3-8 4 16 3-8h4",
   nodes: "M4 4h16v7H4zM4 13h16v7H4zM8 7.500h.010M8 16.500h.010",
   images: "M12 3l9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5",

@@ -18,6 +18,7 @@ interface Props {
 const colors = ["#2b8ae0", "#d9822b"];
 const height = 130;
 const powersOfTwo = Array.from({ length: 50 }, (_, i) => 2 ** i);
+const day = (seconds: number) => new Date(seconds * 1000).toLocaleDateString(language, { month: "short", day: "numeric" });
 const clockTime = (seconds: number, exact: boolean) =>
   new Date(seconds * 1000).toLocaleTimeString(language, { timeStyle: exact ? "medium" : "short", hourCycle: "h23" });
 
@@ -54,7 +55,7 @@ export function Plot({ title, times, lines, format, binary }: Props) {
           size: 24,
           space: 70,
           grid: { show: false },
-          values: (_, ticks, __, ___, step) => ticks.map((s) => clockTime(s, step < 60)),
+          values: (_, ticks, __, ___, step) => ticks.map((s) => (step < 86400 ? clockTime(s, step < 60) : day(s))),
         },
         {
           ...axis,

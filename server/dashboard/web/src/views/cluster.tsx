@@ -7,7 +7,7 @@ import { useLoaded } from "../store";
 import { t } from "../text";
 import { Action } from "../ui/dialog";
 import { download } from "../ui/download";
-import { Card, Heading, Nothing, Notice } from "../ui/parts";
+import { Card, Heading, Nothing } from "../ui/parts";
 import { type Column, Table } from "../ui/table";
 import { stateColumn } from "./columns";
 
@@ -80,7 +80,6 @@ async function saveBackup(form: FormData) {
 function Backups() {
   const { value, nothing } = useOwn(backupPath, 60_000);
   const backups: any[] = [...(value?.backups ?? [])].reverse();
-  const overdue = value?.interval > 0 && backups.length > 0 && now() - Date.parse(backups[0].time) > 2000 * value.interval;
   const save = (
     <Action
       label={t.cluster.download}
@@ -101,7 +100,6 @@ function Backups() {
           {value.interval ? t.cluster.schedule(duration(value.interval * 1000), value.location) : t.cluster.noSchedule}
         </p>
       )}
-      {overdue && <Notice tone="warn">{t.cluster.overdue}</Notice>}
       {backups.length ? <Table label={t.cluster.backups} columns={backupColumns} items={backups} id={(b) => b.name} /> : nothing}
     </Card>
   );
@@ -124,7 +122,7 @@ const certificateColumns: Column<any>[] = [
 function Certificates() {
   const { value, nothing } = useOwn("/skiff/v1/authorities", 60_000);
   return (
-    <Card title={t.cluster.certificates}>
+    <Card title={t.cluster.certificates} aside={<a href="/ui/skiff-ca.crt">{t.cluster.downloadCA}</a>}>
       {value && (
         <p class="muted">
           {t.cluster.renewal} {value.phase && t.cluster.rotation(value.phase)}

@@ -1,7 +1,6 @@
 import { useState } from "preact/hooks";
+import { usePolled } from "../api/client";
 import { useResources } from "../api/discovery";
-import { known } from "../api/resources";
-import { useList } from "../api/watch";
 import { matcher } from "../model/format";
 import { listHref, objectHref } from "../route";
 import { namespace } from "../settings";
@@ -9,36 +8,23 @@ import { t } from "../text";
 import { Dialog } from "../ui/dialog";
 import { Empty, Search } from "../ui/parts";
 
-const searched = [
-  known.deployments,
-  known.statefulSets,
-  known.daemonSets,
-  known.cronJobs,
-  known.services,
-  known.ingresses,
-  known.nodes,
-  known.claims,
-  known.pods,
-];
+/** See server/dashboard/search.go. */
+type Hit = { group: string; resource: string; namespace?: string; name: string };
 
 /** Finds objects and kinds by their names. Enter opens the first one. */
 export function Finder({ close }: { close: () => void }) {
   const [search, setSearch] = useState("");
-  const lists = searched.map((resource) => useList(resource, { namespace: namespace.value }));
-  const matches = matcher(search);
-  const objects = searched.flatMap((r, i) =>
-    lists[i].items
-      .filter((o) => matches(`${o.metadata.name} ${r.kind}`))
-      .slice(0, 10)
-      .map(({ metadata: m }) => ({
-        name: m.name,
-        note: [r.kind, m.namespace].filter(Boolean).join(" · "),
-        href: objectHref(r, m),
-      })),
+  const hits = usePolled<Hit[]>(
+    search.trim() ? `/skiff/v1/search?${new URLSearchParams({ q: search, namespace: namespace.value })}` : undefined,
+    0,
   );
-  const kinds = useResources()
-    .all.filter((r) => matches(r.plural))
-    .map((r) => ({ name: r.plural, note: r.group, href: listHref(r) }));
+  const [matches, { all }] = [matcher(search), useResources()];
+  const objects = (hits.value ?? []).flatMap((hit) =>
+    all
+      .filter((r) => r.group === hit.group && r.plural === hit.resource)
+      .map((r) => ({ name: hit.name, note: [r.kind, hit.namespace].filter(Boolean).join(" · "), href: objectHref(r, hit) })),
+  );
+  const kinds = all.filter((r) => matches(r.plural)).map((r) => ({ name: r.plural, note: r.group, href: listHref(r) }));
   const found = [...kinds.filter((k) => k.name === search), ...objects, ...kinds.filter((k) => k.name !== search)].slice(0, 10);
   function submit(event: Event) {
     event.preventDefault();
@@ -55,7 +41,7 @@ export function Finder({ close }: { close: () => void }) {
             </a>
           ))}
         </div>
-        {found.length === 0 && <Empty>{t.common.noMatch}</Empty>}
+        {found.length === 0 && <Empty>{hits.error?.message ?? (hits.value ? t.common.noMatch : t.common.loading)}</Empty>}
       </form>
     </Dialog>
   );

@@ -28,10 +28,14 @@ export function Network() {
 
 export function Storage() {
   const query = { namespace: useStore(namespace) };
-  const lists = [known.pods, known.claims, known.volumes].map((r) => useList(r, query));
-  const [pods, claims, volumes] = lists;
+  const lists = [known.pods, known.claims, known.volumes, known.nodes].map((r) => useList(r, query));
+  const [pods, claims, volumes, nodes] = lists;
   const loaded = lists.every((l) => l.loaded) && !claims.error;
-  const flows = useMemo(() => (loaded ? dataFlows(pods.items, claims.items, volumes.items, !query.namespace) : []), lists);
+  const flows = useMemo(
+    () =>
+      loaded ? dataFlows(pods.items, claims.items, volumes.items, !query.namespace, nodes.error ? undefined : nodes.items) : [],
+    lists,
+  );
   return (
     <>
       <Flows title={t.sections.storage} about={t.flows.data} flows={flows} list={{ ...claims, loaded }} />

@@ -76,7 +76,14 @@ export function ObjectPage({ resource, namespace, name, tab = "summary", detail 
     summary: () => <Summary resource={resource} object={object} pods={pods} />,
     logs: runs && mayRead && (() => <Logs pods={pods} container={detail} />),
     shell: runs && mayEnter && (() => <Shell pods={pods.items} />),
-    usage: pods && (() => (runs ? <Usage pods={pods.items.filter((p) => !hasEnded(p))} /> : <Usage nodes={[object]} />)),
+    usage:
+      pods &&
+      (() =>
+        runs ? (
+          <Usage workload={{ kind: resource.kind, namespace, name }} pods={pods.items.filter((p) => !hasEnded(p))} />
+        ) : (
+          <Usage nodes={[object]} />
+        )),
     revisions: rolledOut.includes(resource) && (() => <Revisions resource={resource} object={object} />),
     yaml: () => <Edit resource={resource} object={object} />,
   };

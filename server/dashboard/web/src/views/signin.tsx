@@ -60,6 +60,7 @@ export function SignIn() {
           />
         </label>
         <button disabled={task.busy}>{t.signIn.submit}</button>
+        <a href="/ui/skiff-ca.crt">{t.cluster.downloadCA}</a>
       </form>
     </main>
   );

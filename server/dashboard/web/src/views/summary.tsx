@@ -1,20 +1,19 @@
 import { useState } from "preact/hooks";
+import { useHealth } from "../api/health";
 import { fromBase64 } from "../api/http";
 import { idOf, known } from "../api/resources";
 import type { Obj, Resource } from "../api/types";
 import { type List, useList } from "../api/watch";
 import { bytes, quantity, shorten } from "../model/format";
-import { diagnose, diagnosePod, warningsOf } from "../model/problems";
-import { containersOf, containerState, hasEnded, ownerOf, podState, restartsOf } from "../model/state";
-import { clock } from "../settings";
-import { useStore } from "../store";
+import { containersOf, containerState, ownerOf, podState, restartsOf } from "../model/state";
 import { t } from "../text";
 import { Age, Badge, Card, type Fact, Facts, Link, Nothing } from "../ui/parts";
 import { Table } from "../ui/table";
 import { ageColumn, nameColumn, namespaceColumn, stateColumn } from "./columns";
 import { EventList } from "./events";
 import { addressOf } from "./nodes";
-import { Explanation } from "./overview";
+import { Problems } from "./problems";
+import { Users } from "./users";
 
 /** Returns "" for other kinds, because a custom resource can have the name of a built-in one. */
 export const builtInKind = (resource: Resource) => (Object.values(known).includes(resource) ? resource.kind : "");
@@ -95,25 +94,20 @@ function factsOf(kind: string, o: Obj): Fact[] {
 }
 
 export function Summary({ resource, object, pods }: { resource: Resource; object: Obj; pods?: List }) {
-  const { namespace, name, labels, creationTimestamp, uid } = object.metadata;
+  const { namespace, name, labels, creationTimestamp } = object.metadata;
   const kind = builtInKind(resource);
   const events = useList(known.events, {
     namespace,
     fieldSelector: `involvedObject.kind=${resource.kind},involvedObject.name=${name}`,
   });
-  const time = useStore(clock);
-  const ofPods =
-    kind === "Node" ? [] : (pods?.items ?? []).filter((p) => !hasEnded(p)).map((p) => diagnosePod(p, undefined, time));
-  const finding = diagnose(kind, object, warningsOf(events.items).get(uid), time) ?? ofPods.find(Boolean);
+  const problems = useHealth().report?.problems.filter((p) =>
+    [p.subject, ...(p.objects ?? [])].some((o) => o?.kind === resource.kind && o.namespace === namespace && o.name === name),
+  );
   const owner = ownerOf(object);
   const conditions = Array.isArray(object.status?.conditions) ? object.status.conditions : [];
   return (
     <>
-      {finding && (
-        <Card>
-          <Explanation finding={finding} />
-        </Card>
-      )}
+      <Problems problems={problems ?? []} />
       <Card>
         <Facts
           facts={[
@@ -125,6 +119,7 @@ export function Summary({ resource, object, pods }: { resource: Resource; object
         />
       </Card>
       {kind === "Pod" ? <Containers pod={object} /> : pods && <Pods pods={pods} onNode={kind === "Node"} />}
+      {(kind === "Secret" || kind === "ConfigMap") && <Users kind={kind} object={object} />}
       {(kind === "Secret" || kind === "ConfigMap") &&
         Object.entries<string>(object.data ?? {}).map(([key, value]) => (
           <Value key={key} name={key} value={value} secret={kind === "Secret"} />

@@ -1,7 +1,7 @@
-import { useMemo } from "preact/hooks";
-import { json } from "../api/client";
-import type { Obj } from "../api/types";
-import { bytes, cores, rate } from "../model/format";
+import { useMemo, useState } from "preact/hooks";
+import { json, usePolled } from "../api/client";
+import type { Obj, Reference } from "../api/types";
+import { bytes, cores, duration, rate } from "../model/format";
 import { now } from "../settings";
 import { useLoaded } from "../store";
 import { t } from "../text";
@@ -38,12 +38,34 @@ function useHistory(query: string) {
   );
 }
 
+const spans = [4, 24, 7 * 24, 30 * 24].map((hours) => hours * 3600);
+
+/** Returns the coarser points that the servers have stored, with a gap wherever nothing was measured. */
+function useStored(query: string[][] | undefined): Point[] {
+  const stored =
+    usePolled<(Point & { seconds: number })[]>(query && `/skiff/v1/history/usage?${new URLSearchParams(query)}`, 300_000).value ??
+    [];
+  return stored.flatMap((p, i) =>
+    stored[i + 1]?.time > p.time + p.seconds ? [p, { time: p.time + p.seconds, sample: null }] : [p],
+  );
+}
+
 /** Plots the sum of what nodes, or pods of one namespace, have used. */
-export function Usage({ nodes, pods = [] }: { nodes?: Obj[]; pods?: Obj[] }) {
+export function Usage({ nodes, pods = [], workload }: { nodes?: Obj[]; pods?: Obj[]; workload?: Reference }) {
   const names = (nodes ?? pods).slice(0, maxNames).map((o) => [nodes ? "node" : "pod", o.metadata.name]);
   const { value, error } = useHistory(`${new URLSearchParams([...names, ["namespace", pods[0]?.metadata.namespace ?? ""]])}`);
+  const stored = useStored(
+    nodes
+      ? names
+      : workload && [
+          ["namespace", workload.namespace!],
+          ["workload", `${workload.kind}/${workload.name}`],
+        ],
+  );
+  const [span, setSpan] = useState(spans[0]);
   if (error) return <Failure error={error} />;
-  const points = value?.points ?? [];
+  const recent = value?.points ?? [];
+  const points = [...stored.filter((p) => p.time > now() / 1000 - span && p.time < (recent[0]?.time ?? Infinity)), ...recent];
   const plot = (title: string, format: (n: number) => string, ...fields: [Field, string][]) => (
     <div class="card plot">
       <Plot
@@ -59,6 +81,15 @@ export function Usage({ nodes, pods = [] }: { nodes?: Obj[]; pods?: Obj[] }) {
     <>
       {value?.missing && <Notice tone="warn">{t.usage.missing(value.missing.join(", "))}</Notice>}
       {pods.length > maxNames && <Notice tone="warn">{t.usage.onlyFirst(maxNames)}</Notice>}
+      {stored.length > 0 && (
+        <div class="tools end">
+          <select aria-label={t.usage.span} value={span} onChange={(e) => setSpan(Number(e.currentTarget.value))}>
+            {spans.map((s) => (
+              <option value={s}>{duration(s * 1000)}</option>
+            ))}
+          </select>
+        </div>
+      )}
       <div class="plots">
         {plot(t.common.cpu, cores, ["cpu", ""])}
         {plot(t.common.memory, bytes, ["memory", ""])}

@@ -4,7 +4,6 @@ import { known } from "../api/resources";
 import type { Obj } from "../api/types";
 import { useList } from "../api/watch";
 import { bytes, dateTime, quantity } from "../model/format";
-import type { Problem } from "../model/problems";
 import { claimNamespace, claimOf, fatesOf, type LocalVolume, volumesPath as path } from "../model/volumes";
 import { namespace } from "../settings";
 import { pause, useStore } from "../store";
@@ -18,22 +17,12 @@ interface Report {
   volumes: LocalVolume[];
   backups?: string;
   unasked?: Record<string, string>;
-  problems: { problem: string; whatToDo: string }[];
 }
 
 /** Reads the local volumes of all nodes every period (ms), if the user may. */
 function useReport(period: number) {
   const allowed = useMay({ verb: "get", path });
   return { allowed, ...usePolled<Report>(allowed ? path : undefined, period) };
-}
-
-/** Returns what is wrong with the volumes on the nodes' disks, undefined until that is known. */
-export function useVolumeProblems(): Problem[] | undefined {
-  const { allowed, value, error } = useReport(60_000);
-  const about = { kind: t.volumes.kind, name: "" };
-  if (error) return [{ tone: "warn", ...t.volumes.unreadable, detail: error.message, about }];
-  if (allowed === false) return [];
-  return value?.problems.map((p) => ({ tone: "warn", what: `${p.problem}:`, advice: p.whatToDo, about }));
 }
 
 const order = ({ node, name }: LocalVolume) => ({ node, name });

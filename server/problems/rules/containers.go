@@ -1,0 +1,101 @@
+package rules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/kube/workload"
+	"skiff/internal/protocol/health"
+)
+
+const (
+	// recovery is how long a container has to run after a crash until its problem is over.
+	recovery = time.Minute
+	// stable is the time after which the kubelet forgets earlier crashes.
+	stable = 10 * time.Minute
+)
+
+// containers finds those that cannot start, or do not keep running.
+func containers(c *Cluster) {
+	for p := range c.undiagnosed {
+		for _, list := range [][]corev1.ContainerStatus{p.Status.InitContainerStatuses, p.Status.ContainerStatuses} {
+			for i := 0; i < len(list) && !p.diagnosed; i++ {
+				if problem, found := checkContainer(c, p, &list[i]); found {
+					c.reportPod(p, p.condition(corev1.PodReady).LastTransitionTime, problem)
+				}
+			}
+		}
+	}
+}
+
+var missingConfig = pattern(`^((?:secret|configmap) "[\w.-]+" not found|couldn't find key [\w.-]+ in \w+ [\w./-]+)$`)
+
+func checkContainer(c *Cluster, p *pod, s *corev1.ContainerStatus) (health.Problem, bool) {
+	waiting, last := ptr.Deref(s.State.Waiting, corev1.ContainerStateWaiting{}), cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
+	switch waiting.Reason {
+	case "", "ContainerCreating", "PodInitializing", "RestartingAllContainers", "ContainerStatusUnknown", nodeutil.ReasonNodeShutdown:
+		// Between two crashes, a container runs for a while.
+		if !workload.Crashed(last) || c.olderThan(recovery, last.FinishedAt) ||
+			last.Reason != "OOMKilled" && (s.RestartCount < 2 || last.Reason == "Error" && last.FinishedAt.Sub(last.StartedAt.Time) > stable) {
+			return health.Problem{}, false
+		}
+	case "CrashLoopBackOff":
+	case "ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "RegistryUnavailable":
+		return imageProblem(p, p.container(s.Name)).Quoting(waiting.Message), true
+	default:
+		return startProblem(p, s.Name, waiting.Message), true
+	}
+	return crashProblem(c, p, p.container(s.Name), ptr.Deref(last, corev1.ContainerStateTerminated{}))
+}
+
+func (p *pod) container(name string) corev1.Container {
+	return first(slices.Concat(p.Spec.InitContainers, p.Spec.Containers), func(c corev1.Container) bool { return c.Name == name })
+}
+
+// Somebody may have put a password into the name of an image.
+var plainImage = pattern(`^([\w.:/-]+(?:@sha\d+:\w+)?)$`)
+
+func imageProblem(p *pod, spec corev1.Container) health.Problem {
+	advice := fmt.Sprintf("check its name and the credentials for its registry; if no registry has it, run on node %s: skiff images import FILE", p.Spec.NodeName)
+	if spec.ImagePullPolicy == corev1.PullAlways {
+		advice += ", and set imagePullPolicy to IfNotPresent"
+	}
+	return critical.Problem("ImagePullFailing", " cannot get the image "+cmp.Or(firstMatch(plainImage, spec.Image), "of container "+spec.Name), advice)
+}
+
+func startProblem(p *pod, container, message string) health.Problem {
+	if what := firstMatch(missingConfig, message); what != "" {
+		return critical.Problem("ConfigMissing", " cannot start: "+what, "create it, or correct its name in the pod")
+	}
+	return critical.Problem("ContainerCannotStart", ": container "+container+" cannot be started", "check its command and its securityContext: "+describe(p.ref)).Quoting(message)
+}
+
+func crashProblem(c *Cluster, p *pod, spec corev1.Container, last corev1.ContainerStateTerminated) (health.Problem, bool) {
+	container, logs := ": container "+spec.Name, fmt.Sprintf("skiff kubectl logs -p -n %s %s -c %s", p.Namespace, p.Name, spec.Name)
+	switch limit := spec.Resources.Limits.Memory(); {
+	case last.Reason == "OOMKilled" && limit.IsZero():
+		return critical.Problem("OutOfMemory", container+" was killed because its pod or node "+p.Spec.NodeName+" ran out of memory", "give the pods there memory requests and limits, or move some elsewhere"), true
+	case last.Reason == "OOMKilled":
+		return critical.Problem("OutOfMemory", fmt.Sprintf("%s was killed for exceeding its memory limit of %s", container, new(limit.DeepCopy())), "raise resources.limits.memory, or make it use less"), true
+	case last.Reason == "StartError":
+		return startProblem(p, spec.Name, last.Message), true
+	case p.workload.APIVersion == "batch/v1":
+		return health.Problem{}, false // the job's problem outlasts its pods
+	}
+	if (spec.LivenessProbe != nil || spec.StartupProbe != nil) && (last.ExitCode == 0 || last.ExitCode == 137 || last.ExitCode == 143) {
+		if e := c.Warning(p); strings.HasPrefix(e.Message, "Liveness probe") || strings.HasPrefix(e.Message, "Startup probe") {
+			return critical.Problem("LivenessProbeFailing", container+" keeps being restarted, because its liveness or startup probe fails", "correct the probe, or give it more time; see "+logs).Quoting(e.Message), true
+		}
+	}
+	if last.ExitCode == 0 {
+		logs = "a program that is meant to end belongs in a Job; see " + logs
+	}
+	return critical.Problem("ContainerCrashing", fmt.Sprintf("%s keeps exiting with code %d", container, last.ExitCode), logs).Quoting(last.Message), true
+}

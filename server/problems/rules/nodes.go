@@ -1,0 +1,72 @@
+package rules
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/health"
+	"skiff/store"
+)
+
+// nodes finds those that cannot run pods, or evict them.
+func nodes(c *Cluster) {
+	for _, n := range c.Nodes {
+		ready := ptr.Deref(nodeutil.ReadyCondition(n), corev1.NodeCondition{LastTransitionTime: n.CreationTimestamp})
+		reachable := slices.Contains(c.Connected, n.Name) || slices.ContainsFunc(c.Servers, func(s store.Server) bool { return s.ID == n.Name })
+		switch since := ready.LastTransitionTime; {
+		case c.isUnreachable(n.Name):
+		case ready.Status == corev1.ConditionTrue:
+			pressure(c, n)
+		case ready.Message == "node is shutting down":
+			c.reportDown(n.Name, since, critical.Problem("NodeLost", "node "+n.Name+" has been shut down", lostAdvice(n.Name)))
+		case ready.Status == corev1.ConditionFalse:
+			cause := "node " + n.Name + " is NotReady"
+			if strings.Contains(strings.ToLower(ready.Message), "network") {
+				cause += ", because it has no pod network"
+			}
+			p := critical.Problem("NodeNotReady", cause, "run `skiff check` there, and see its log")
+			if n.Spec.PodCIDR == "" {
+				p.Advice = "it has no podCIDR: check that cluster-cidr has room for another node"
+			}
+			c.reportDown(n.Name, since, p.Quoting(ready.Message)).needing(nodeUpdates)
+		default:
+			if f := c.reportDown(n.Name, since, critical.Problem("NodeLost", "node "+n.Name+" has stopped reporting", lostAdvice(n.Name))); reachable {
+				f.needing(nodeUpdates)
+			}
+		}
+	}
+}
+
+func lostAdvice(node string) string {
+	return "check its power and its network, and run `skiff status` there; if it is gone for good: skiff node remove " + node
+}
+
+// reportDown adds the finding of a node that explains the problems of all that is on it.
+func (c *Cluster) reportDown(node string, since metav1.Time, p health.Problem) *finding {
+	return c.reportNode(node, since, p).breaking(health.Node(node), room(node)).affecting(c.users[health.Node(node)]...)
+}
+
+func pressure(c *Cluster, n *corev1.Node) {
+	const effect = "; until a few minutes later, it may evict pods, and new ones may stay Pending"
+	for _, condition := range n.Status.Conditions {
+		add := func(p health.Problem) *finding {
+			return c.reportNode(n.Name, condition.LastTransitionTime, p).breaking(room(n.Name))
+		}
+		switch node := "node " + n.Name; {
+		case condition.Status != corev1.ConditionTrue:
+		case condition.Type == corev1.NodeDiskPressure:
+			add(critical.Problem("DiskFull", node+" is low on disk space", "free some there"+effect)).breaking(disk(n.Name))
+		case condition.Type == corev1.NodeMemoryPressure:
+			add(warning.Problem("MemoryPressure", node+" is low on memory", "set limits, or move pods elsewhere"+effect))
+		case condition.Type == corev1.NodePIDPressure:
+			add(warning.Problem("PIDPressure", node+" is low on process IDs", "find the pod that starts so many processes"+effect))
+		case condition.Type == corev1.NodeNetworkUnavailable:
+			add(critical.Problem("NodeNotReady", node+" has no pod network", "see the log of its network plugin").Quoting(condition.Message))
+		}
+	}
+}

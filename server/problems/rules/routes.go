@@ -1,0 +1,135 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"skiff/internal/kube/workload"
+	"skiff/internal/protocol/health"
+)
+
+// routeProblems has a problem for each warning of the ingress controller by which requests fail. The cause follows the object's name.
+var routeProblems = map[string]health.Problem{
+	"UnknownClass":       critical.Problem("IngressClassMissing", " is not served, because its IngressClass does not exist", "set ingressClassName to skiff, or install the controller of that class"),
+	"BackendNotFound":    critical.Problem("RouteBackendMissing", " leads to a Service or port that does not exist", "create it, or correct its name"),
+	"Unprotected":        critical.Problem("RouteClosed", " is closed, because Skiff cannot enforce a protection that it asks for", ""),
+	"HostConflict":       critical.Problem("RouteConflict", " has a host that belongs to another route", ""),
+	"PathConflict":       warning.Problem("RouteConflict", " has a path that belongs to another route", ""),
+	"InvalidPath":        critical.Problem("RouteInvalid", " has an invalid path", ""),
+	"UnsupportedValue":   critical.Problem("RouteInvalid", " has a value that is not supported", ""),
+	"LimitExceeded":      critical.Problem("RouteInvalid", " exceeds a limit of its namespace", ""),
+	"PortUnavailable":    critical.Problem("IngressPortInUse", " is not served on a node, because the proxy cannot listen there", "stop the program that uses the port"),
+	"CertificateExpired": critical.Problem("RouteCertificateInvalid", " has an expired certificate", "renew the one in its Secret"),
+	"InvalidCertificate": warning.Problem("RouteCertificateInvalid", " cannot use the certificate in its Secret", ""),
+	"CertificateFailed":  warning.Problem("ACMEFailing", " gets no certificate from ACME", "check that its host resolves to the cluster, and that port 80 or 443 is open to the internet"),
+}
+
+// routes finds Ingresses, Gateways and HTTPRoutes whose requests fail.
+func routes(c *Cluster) {
+	for _, e := range c.RouteWarnings {
+		o := e.InvolvedObject
+		p, matters := routeProblems[e.Reason]
+		ing := get(c.Ingresses, o.Namespace, o.Name)
+		// Some controllers work without a class, and show that by an address.
+		if !matters || e.Reason == "UnknownClass" && (ing == nil || len(ing.Status.LoadBalancer.Ingress) > 0) {
+			continue
+		}
+		f := c.reportRoute(health.Object{APIVersion: o.APIVersion, Kind: o.Kind, Namespace: o.Namespace, Name: o.Name}, p.Quoting(e.Message))
+		if f.Expected = e.Reason == "InvalidCertificate"; ing != nil && o.Kind == "Ingress" { // cert-manager may be at work
+			for _, b := range backendsOf(ing) {
+				f.affecting(c.selected(b.service)...)
+			}
+		}
+	}
+	used := map[health.Object]bool{}
+	for _, ing := range c.Ingresses {
+		for _, b := range backendsOf(ing) {
+			used[b.service] = true
+		}
+	}
+	for _, o := range slices.Concat(c.Gateways, c.Routes) {
+		checkAccepted(c, o)
+		for _, service := range o.backends() {
+			used[service] = used[service] || service.Namespace == o.Metadata.Namespace
+		}
+	}
+	for _, s := range c.Services {
+		ref := workload.Ref(s)
+		if (used[ref] || s.Spec.Type == corev1.ServiceTypeLoadBalancer) && !c.isServed(ref) && c.olderThan(moment, s.CreationTimestamp) && selectsNothing(c, s) {
+			c.report(ref, metav1.Time{}, critical.Problem("ServiceWithoutPods", ref.String()+" selects no pods, so requests to it fail", "compare its selector with the labels of the pods"))
+		}
+	}
+}
+
+func (c *Cluster) reportRoute(ref health.Object, p health.Problem) *finding {
+	p.Cause, p.Advice = ref.String()+p.Cause, cmp.Or(p.Advice, describe(ref))
+	return c.report(ref, metav1.Time{}, p).breaking(ref)
+}
+
+func checkAccepted(c *Cluster, o *Custom) {
+	conditions := slices.Clone(o.Status.Conditions)
+	for _, parent := range o.Status.Parents {
+		conditions = append(conditions, parent.Conditions...)
+	}
+	if why := first(conditions, func(c metav1.Condition) bool {
+		return c.Status == metav1.ConditionFalse && (c.Type == "Accepted" || c.Type == "ResolvedRefs")
+	}); why.Type != "" {
+		f := c.reportRoute(o.ref(), critical.Problem("RouteInvalid", " is not accepted, or refers to something that it cannot use", "").Quoting(why.Message)).needing(o.ref())
+		for _, service := range o.backends() {
+			if service.Namespace == o.Metadata.Namespace {
+				f.affecting(c.selected(service)...)
+			}
+		}
+	}
+}
+
+// selectsNothing is false for the Service of a workload that is scaled to zero.
+func selectsNothing(c *Cluster, s *corev1.Service) bool {
+	return len(s.Spec.Selector) > 0 && len(c.selected(workload.Ref(s))) == 0 &&
+		!slices.ContainsFunc(c.Deployments, func(o *appsv1.Deployment) bool {
+			return o.Namespace == s.Namespace && selects(s, o.Spec.Template.Labels)
+		}) &&
+		!slices.ContainsFunc(c.StatefulSets, func(o *appsv1.StatefulSet) bool {
+			return o.Namespace == s.Namespace && selects(s, o.Spec.Template.Labels)
+		}) &&
+		!slices.ContainsFunc(c.DaemonSets, func(o *appsv1.DaemonSet) bool {
+			return o.Namespace == s.Namespace && selects(s, o.Spec.Template.Labels)
+		})
+}
+
+type backend struct {
+	service    health.Object
+	host, path string
+}
+
+// backendsOf returns the first backends of an Ingress.
+func backendsOf(ing *networkingv1.Ingress) (list []backend) {
+	add := func(b *networkingv1.IngressBackend, host, path string) {
+		if b != nil && b.Service != nil {
+			list = addPart(list, backend{health.Core("Service", ing.Namespace, b.Service.Name), host, path})
+		}
+	}
+	for _, r := range ing.Spec.Rules {
+		for _, p := range ptr.Deref(r.HTTP, networkingv1.HTTPIngressRuleValue{}).Paths {
+			add(&p.Backend, r.Host, p.Path)
+		}
+	}
+	add(ing.Spec.DefaultBackend, "", "/")
+	return list
+}
+
+// backends returns the first Services of an HTTPRoute.
+func (o *Custom) backends() (list []health.Object) {
+	for _, r := range o.Spec.Rules {
+		for _, b := range r.BackendRefs {
+			list = addPart(list, health.Core("Service", cmp.Or(b.Namespace, o.Metadata.Namespace), b.Name))
+		}
+	}
+	return list
+}
