@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"skiff/internal/host/vitals"
 	"skiff/internal/metric/metrictest"
 	"skiff/proxy"
 	"skiff/server/backup"
@@ -24,7 +25,7 @@ func TestDocumentedMetrics(t *testing.T) {
 		DataDir: t.TempDir(), NodeName: "box", BindAddress: netip.MustParseAddr("127.0.0.1"), HTTPSPort: 6443,
 		NodeIPs:      []netip.Addr{netip.MustParseAddr("127.0.0.1")},
 		ClusterCIDRs: []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16")}, ServiceCIDRs: []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")},
-		ClusterDomain: "cluster.local", DisableAgent: true,
+		ClusterDomain: "cluster.local", DisableAgent: true, Vitals: &vitals.Monitor{},
 		Backup: backup.Options{Interval: time.Hour, Keep: 1},
 	}
 	if err := cfg.Validate(); err != nil {

@@ -21,6 +21,8 @@ type Server struct {
 	Foreign bool `json:"foreign,omitempty"`
 	// Superseded is the text of its SupersededError. It is only known of the server that was asked.
 	Superseded string `json:"superseded,omitempty"`
+	// Removed reports whether the others have gone on without it. That, too, is only known of the server that was asked.
+	Removed bool `json:"removed,omitempty"`
 	// LastSeen is when the leader last heard from it, zero if it has not since its election.
 	LastSeen time.Time `json:"seen,omitzero"`
 	// Behind is how many of the leader's log entries it has yet to apply, 0 if unknown.

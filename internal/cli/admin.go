@@ -69,7 +69,7 @@ func adminClient(c *cli.Context) (kubernetes.Interface, error) {
 }
 
 func adminConfig(c *cli.Context) (*rest.Config, error) {
-	if err := loadConfig(c); err != nil {
+	if _, err := dataDirDespiteTypos(c); err != nil {
 		return nil, err
 	}
 	path := adminKubeconfig(c)

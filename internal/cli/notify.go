@@ -88,5 +88,9 @@ func silence(c *cli.Context) (err error) {
 		covered := slices.DeleteFunc(slices.Clone(report.Problems), func(p health.Problem) bool { return !s.Covers(&p) })
 		fmt.Fprintf(table, "%s\t%s\t%s\t%d\n", s.Match, s.Until.Local().Format("2006-01-02 15:04"), printable.Text(s.User), len(covered))
 	}
-	return table.Flush()
+	if err := table.Flush(); err != nil || ends || s.Match == "" || slices.ContainsFunc(report.Problems, func(p health.Problem) bool { return s.Covers(&p) }) {
+		return err
+	}
+	fmt.Fprintf(c.App.ErrWriter, "No problem matches %q now. If one should, compare the names with `skiff status`.\n", s.Match)
+	return nil
 }

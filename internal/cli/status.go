@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -82,11 +83,14 @@ func runStatus(c *cli.Context) error {
 // statusOptions collects what the command line knows about the box.
 func statusOptions(c *cli.Context) (status.Options, error) {
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // the report has what matters
+	defer func(w io.Writer) { c.App.ErrWriter = w }(c.App.ErrWriter)
+	c.App.ErrWriter = io.Discard
 	o := status.Options{Now: time.Now()}
 	configErr := loadConfig(c)
 	unreadable := errors.Is(configErr, fs.ErrPermission)
 	if !unreadable {
 		o.Misconfigured = configErr
+		_, _ = dataDirDespiteTypos(c) // the report has the error
 	}
 	dir, err := filepath.Abs(c.String(flagDataDir))
 	if err != nil {

@@ -118,6 +118,8 @@ func transferOutcome(claim string, t volumedata.Transfer, pv *corev1.PersistentV
 	}
 	if !t.Empty {
 		text += ".\nWhat it had before goes to the trash: skiff volume list --deleted"
+	} else if t.From.Target != "" {
+		text += ".\nIf it was deleted recently, the trash has newer data: skiff volume list --deleted"
 	}
 	return text, nil
 }

@@ -102,12 +102,12 @@ func (c *call) openEvents(ctx context.Context, s *stream, opts *listOptions) (er
 }
 
 func (c *call) watchTime(opts listOptions) time.Duration {
-	// An informer of this process has no connection that could die. If it watched anew during a burst of work, its
-	// objects would keep the pages of that burst in use.
-	if !c.remote && opts.AllowWatchBookmarks {
-		return 100 * 365 * 24 * time.Hour
-	}
 	if t := opts.TimeoutSeconds; t != nil && *t > 0 {
+		// Informers set a timeout in case their connection dies, and those of this process have none. If they watched anew
+		// during a burst of work, their objects would keep the pages of that burst in use.
+		if !c.remote && opts.AllowWatchBookmarks && *t >= 5*60 {
+			return 100 * 365 * 24 * time.Hour
+		}
 		return seconds.Duration(*t)
 	}
 	return watchTimeout + rand.N(watchTimeout)

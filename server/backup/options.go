@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -80,6 +82,9 @@ func (o *Options) validateTo() error {
 	}
 	storage, err := NewStorage(o.To, o.S3)
 	if _, local := storage.(objectstore.Directory); local && err == nil {
+		if _, missing := os.Stat(o.To); missing != nil && !strings.Contains(o.To, "/") {
+			return fmt.Errorf("there is no directory %s: use an absolute path or, for a node, node://%[1]s", o.To)
+		}
 		o.To, err = filepath.Abs(o.To)
 	}
 	return err

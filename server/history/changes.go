@@ -63,6 +63,11 @@ func (j *Journal) Changed(ctx context.Context, resource *registry.Resource, old,
 	if _, e.Application = workload.Source(o); templateOf(o) != nil || resource.Kind == "Pod" || resource.Kind == "HelmChart" {
 		_, e.Application = j.Lookup(ctx).Top(e.Object, o)
 	}
+	if v, ok := o.(*corev1.PersistentVolume); ok && v.Spec.ClaimRef != nil {
+		e.payer = v.Spec.ClaimRef.Namespace
+	} else if p, ok := o.(*corev1.Pod); ok {
+		e.payer = payerOf(p)
+	}
 	if e.Text = e.Object.String() + " " + e.Text; !strings.HasPrefix(user, "system:node:") {
 		e.User = user
 	}

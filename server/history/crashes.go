@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/kube/nodeutil"
 	"skiff/internal/kube/workload"
 	"skiff/internal/printable"
 	"skiff/internal/protocol/health"
@@ -24,17 +25,17 @@ import (
 // recordCrashes records the containers that have ended badly between two versions of a pod, and an eviction. For a workload
 // that keeps crashing, that is once an hour.
 func (j *Journal) recordCrashes(ctx context.Context, old, now *corev1.Pod) {
-	add := func(e Entry) {
+	add := func(e Entry, detail string) {
 		ref := health.Core("Pod", now.Namespace, now.Name)
 		if e.Object, e.Application = j.Lookup(ctx).Top(ref, now); !j.isRepeated(e.Object.String() + e.Text) {
-			e.Pod, e.Text, e.Severity = now.Name, ref.String()+e.Text, health.Warning
+			e.Pod, e.Text, e.Severity, e.payer = now.Name, ref.String()+e.Text+detail, health.Warning, payerOf(now)
 			j.Record(e)
 		}
 	}
 	if now.Status.Reason == "Evicted" && old.Status.Reason != "Evicted" {
-		add(Entry{Type: "Evicted", Text: " was evicted from node " + now.Spec.NodeName})
+		add(Entry{Type: "Evicted", Text: " was evicted from node " + now.Spec.NodeName}, ": "+now.Status.Message)
 	}
-	if now.DeletionTimestamp != nil || now.Status.Reason != "" { // it was told to end
+	if now.DeletionTimestamp != nil || now.Status.Reason != "" || slices.ContainsFunc(now.Status.Conditions, isDisruption) { // it was told to end
 		return
 	}
 	known := slices.Concat(old.Status.InitContainerStatuses, old.Status.ContainerStatuses)
@@ -48,8 +49,20 @@ func (j *Journal) recordCrashes(ctx context.Context, old, now *corev1.Pod) {
 			e = Entry{Type: "OOMKill", Text: ": container " + s.Name + " was killed for lack of memory"}
 		}
 		e.logs.node, e.logs.path = now.Spec.NodeName, fmt.Sprintf("/containerLogs/%s/%s/%s?tailLines=10", now.Namespace, now.Name, s.Name)
-		add(e)
+		add(e, "")
 	}
+}
+
+// payerOf returns the node's account for a mirror pod, which it can create in any namespace.
+func payerOf(p *corev1.Pod) string {
+	if nodeutil.IsMirrorPod(p) {
+		return nodeAccount(p.Spec.NodeName)
+	}
+	return p.Namespace
+}
+
+func isDisruption(c corev1.PodCondition) bool {
+	return c.Type == corev1.DisruptionTarget && c.Status == corev1.ConditionTrue
 }
 
 func lastEnd(s *corev1.ContainerStatus) *corev1.ContainerStateTerminated {

@@ -7,6 +7,8 @@ package history
 import (
 	"fmt"
 	"path"
+	"slices"
+	"strings"
 	"time"
 
 	"skiff/internal/protocol/health"
@@ -23,6 +25,8 @@ type Entry struct {
 	// Object is zero for the cluster itself. Application is a name in its namespace.
 	Object      health.Object `json:"object,omitzero"`
 	Application string        `json:"application,omitempty"`
+	// Affects has the first applications that a problem of the cluster affects, as NAMESPACE/NAME.
+	Affects []string `json:"affects,omitempty"`
 	// Text is one line, and User who has ordered it.
 	Text     string          `json:"text"`
 	User     string          `json:"user,omitempty"`
@@ -33,19 +37,31 @@ type Entry struct {
 
 	// logs is where Log is yet to be read.
 	logs struct{ node, path string }
+	// payer is the account whose budget pays for it, if that is not its own. Tenants and nodes can make any number of entries.
+	payer string
 }
 
-// account returns whose budget pays for the entry. Tenants and nodes can make any number of them.
+// account returns whose share of the history has the entry: a namespace's, a node's, that of volumes, or with "" the cluster's.
 func (e *Entry) account() string {
-	if e.Object.Kind == "Node" && e.Object.Namespace == "" {
-		return "node." + e.Object.Name
+	if e.Object.Namespace == "" && e.Object.Kind == "Node" {
+		return nodeAccount(e.Object.Name)
+	}
+	if e.Object.Namespace == "" && e.Object.Kind == "PersistentVolume" {
+		return "volumes."
 	}
 	return e.Object.Namespace
 }
 
+func nodeAccount(name string) string { return "node." + name }
+
+func isNamespace(account string) bool { return account != "" && !strings.Contains(account, ".") }
+
 // Start returns the entry for a new process of a server or agent. before is zero for its first one.
 func Start(name string, before, box health.Box) Entry {
 	e := Entry{Type: "Start", Object: health.Node(name), Text: fmt.Sprintf("Skiff %s started on %s", box.Version, name)}
+	if age := time.Since(box.Started); age > 0 && age < 24*time.Hour { // it may have waited for a quorum; its clock may be wrong
+		e.Time = box.Started
+	}
 	switch {
 	case box.Booted && box.Unclean:
 		e.Type, e.Severity, e.Text = "Boot", health.Warning, name+" booted after a power cut or a crash of the system"
@@ -65,6 +81,8 @@ func Found(p health.Problem) Entry {
 	e := Entry{Type: "Problem", Object: p.Subject, Text: p.Name + ": " + p.Cause, Severity: p.Severity}
 	if len(p.Applications) == 1 && path.Dir(p.Applications[0]) == p.Subject.Namespace {
 		e.Application = path.Base(p.Applications[0])
+	} else if p.Subject.Namespace == "" {
+		e.Affects = slices.Clone(p.Applications[:min(len(p.Applications), 20)])
 	}
 	return e
 }

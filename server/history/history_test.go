@@ -204,6 +204,22 @@ func TestBusiestMonth(t *testing.T) {
 	})
 }
 
+func TestFloodsSpareOthers(t *testing.T) {
+	inVirtualTime(t, func(f *fixture) {
+		volumes := &registry.Resource{Plural: "persistentvolumes", Kind: "PersistentVolume", Versions: []registry.Version{{Name: "v1"}}}
+		for i := range 2000 {
+			f.crash(fmt.Sprint("loud-", i%20), fmt.Sprint(i))
+			f.Changed(t.Context(), volumes, nil, &corev1.PersistentVolume{Spec: corev1.PersistentVolumeSpec{ClaimRef: &corev1.ObjectReference{Namespace: "tenant"}}})
+		}
+		f.Record(Entry{Type: "Deleted", Object: health.Core("ConfigMap", "shop", "a")})
+		f.Record(Entry{Type: "Deleted", Object: health.Core("Namespace", "", "a")})
+		f.Record(Found(health.Problem{Subject: health.Node("box"), Applications: []string{"shop/a"}}))
+		if list := f.entries("admin", "object=a"); len(list) != 3 || strings.Contains(fmt.Sprint(list), "Gap") {
+			t.Errorf("got %v", list)
+		}
+	})
+}
+
 func TestClockJumpErasesNothing(t *testing.T) {
 	if gone := expired([]item{{at: time.Now().AddDate(10, 0, 0)}, {at: time.Now()}, {at: time.Unix(0, 0)}}); len(gone) > 0 {
 		t.Errorf("%v have expired", gone)

@@ -75,12 +75,12 @@ func NewJournal(cfg Config) *Journal {
 	return &Journal{Config: cfg, added: make(chan struct{}, 1), reading: make(chan struct{}, 1), all: daily(dailyOfAll), accounts: deadlines{}, recent: deadlines{}}
 }
 
-// Record adds an entry with the present time, and does not block. Those about the cluster itself also go to the log.
+// Record adds an entry with the present time unless it has one, and does not block. Those about the cluster itself also go to the log.
 func (j *Journal) Record(e Entry) {
 	e.Text, e.User = health.Line(e.Text), health.Line(e.User)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	account := e.account()
+	account := cmp.Or(e.payer, e.account())
 	affordable := j.charge(account, &e)
 	if e.Object.Namespace == "" && (affordable || e.User != "") {
 		attrs := []any{"type", e.Type}
@@ -97,7 +97,7 @@ func (j *Journal) Record(e Entry) {
 			return
 		}
 	}
-	if e.Time = time.Now().UTC(); e.Time.Equal(j.last) {
+	if e.Time = cmp.Or(e.Time, time.Now()).UTC(); e.Time.Equal(j.last) {
 		e.Time = e.Time.Add(time.Duration(len(j.pending) + 1))
 	} else {
 		j.last = e.Time
@@ -107,12 +107,16 @@ func (j *Journal) Record(e Entry) {
 }
 
 func (j *Journal) charge(account string, e *Entry) bool {
-	size := 250 + 2*len(account) + len(e.Object.Name) + len(e.Application) + len(e.Text) + len(e.User)
+	size := 250 + 2*len(account) + len(e.Object.Name) + len(e.Application) + len(e.Text) + len(e.User) + len(fmt.Sprint(e.Affects))
 	if e.logs.node != "" {
 		size += maxLog
 	}
 	cost := 24 * time.Hour / dailyOfAccount * time.Duration(size)
-	return len(j.pending) < maxPending && j.accounts.extend(account, cost, 12*time.Hour) && (account == "" || j.all.AllowN(time.Now(), size))
+	credit := 12 * time.Hour
+	if account != "" && j.all.Tokens() < dailyOfAll/4 { // the rest is for those that have had few entries
+		credit = time.Hour
+	}
+	return len(j.pending) < maxPending && j.accounts.extend(account, cost, credit) && (account == "" || j.all.AllowN(time.Now(), size))
 }
 
 // isRepeated reports whether it has returned false for the key within the last hour.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"skiff/internal/chans"
@@ -46,7 +45,7 @@ func expired(all []item) (gone []item) {
 			gone = append(gone, i)
 			continue
 		}
-		if used[i.account] += i.size; i.account == "" || strings.HasPrefix(i.account, "node.") {
+		if used[i.account] += i.size; !isNamespace(i.account) {
 			kept = append(kept, ranked{i, used[i.account] / 4}) // namespaces come and go by the hundreds
 		} else {
 			kept = append(kept, ranked{i, used[i.account]})

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -58,6 +58,7 @@ func (q query) covers(i item) bool {
 
 func (q query) matches(e *Entry) bool {
 	return q.object == "" || e.Object.Matches(q.object) ||
+		slices.ContainsFunc(e.Affects, func(id string) bool { return health.Core("Application", path.Dir(id), path.Base(id)).Matches(q.object) }) ||
 		health.Core("Application", e.Object.Namespace, e.Application).Matches(q.object) || health.Core("Pod", e.Object.Namespace, e.Pod).Matches(q.object)
 }
 
@@ -103,7 +104,7 @@ func (j *Journal) Serve(r *http.Request) (any, error) {
 
 // mayRead decides by the account, which saves reading most entries.
 func (j *Journal) mayRead(rights *adminapi.Rights, i item) bool {
-	if i.account == "" || strings.HasPrefix(i.account, "node.") {
+	if !isNamespace(i.account) {
 		return rights.SeesCluster()
 	}
 	return rights.Lists("", "events", i.account) && !i.at.Before(j.beginningFor(rights, i.account))

@@ -109,9 +109,9 @@ func (n *notifier) ping(ctx context.Context, urls []string) {
 }
 
 // Check returns the problems of the targets, if this server leads.
-func (s *Service) Check(context.Context) (r health.Result, _ error) {
+func (s *Service) Check(ctx context.Context) (r health.Result, _ error) {
 	if n := s.leader.Load(); n != nil {
-		r.Problems = n.problems()
+		r.Problems = append(n.problems(), s.checkOrphans(ctx)...)
 	}
 	return r, nil
 }

@@ -7,8 +7,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/textproto"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"skiff/internal/protocol/health"
@@ -51,6 +53,22 @@ func TestNextLeaderContinues(t *testing.T) {
 			t.Errorf("got %q, want %q and a heartbeat", got, term.want)
 		}
 	}
+}
+
+func TestSettingOutlivesItsServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Service{Sender: Sender{Server: "b"}, Store: storetest.NewMemory(t), IsServer: func(string) bool { return false }}
+		for _, end := range []func(){func() { time.Sleep(orphanTime + time.Second) }, func() { s.Options.URLs = []string{"new"} }} {
+			(&Service{Sender: Sender{Server: "a"}, Store: s.Store, Options: Options{URLs: []string{"old"}}}).Publish(t.Context())
+			if problems, o := s.checkOrphans(t.Context()), s.options(t.Context()); len(problems) != 1 || !slices.Equal(o.URLs, []string{"old"}) {
+				t.Errorf("at first: %v, %v", problems, o)
+			}
+			end()
+			if problems, o := s.checkOrphans(t.Context()), s.options(t.Context()); len(problems) > 0 || !slices.Equal(o.URLs, s.Options.URLs) {
+				t.Errorf("in the end: %v, %v", problems, o)
+			}
+		}
+	})
 }
 
 func TestSilences(t *testing.T) {

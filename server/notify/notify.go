@@ -3,7 +3,10 @@
 package notify
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -11,6 +14,7 @@ import (
 	"time"
 
 	"skiff/internal/chans"
+	"skiff/internal/protocol/health"
 	"skiff/server/api/adminapi"
 	"skiff/store"
 	"skiff/store/records"
@@ -31,7 +35,14 @@ const (
 type Options struct {
 	URLs       []string `json:"urls,omitempty"`
 	Heartbeats []string `json:"heartbeats,omitempty"`
+	// Left is when their server was found to have left the cluster.
+	Left time.Time `json:"left,omitzero"`
 }
+
+func (o Options) isEmpty() bool { return len(o.URLs)+len(o.Heartbeats) == 0 }
+
+// orphanTime is how long the options of a server that has left stay in use, unless another one has any. That is when messages matter most.
+const orphanTime = 7 * 24 * time.Hour
 
 // Service is a server's part in notifications.
 type Service struct {
@@ -50,7 +61,7 @@ func (s *Service) published() records.Table[Options] {
 // Publish records this server's options. It tries until that has worked, or ctx ends.
 func (s *Service) Publish(ctx context.Context) {
 	own := &s.Options
-	if len(own.URLs)+len(own.Heartbeats) == 0 {
+	if own.isEmpty() {
 		own = nil
 	}
 	for {
@@ -62,16 +73,47 @@ func (s *Service) Publish(ctx context.Context) {
 
 // options returns those of all servers, each URL once.
 func (s *Service) options(ctx context.Context) (all Options) {
-	servers, _ := s.published().Load(ctx) // then this server's own have to do
-	servers[s.Server] = s.Options
-	for name, o := range servers {
-		if name == s.Server || s.IsServer(name) {
-			all.URLs, all.Heartbeats = append(all.URLs, o.URLs...), append(all.Heartbeats, o.Heartbeats...)
-		}
+	servers, orphans := s.byServer(ctx)
+	if len(servers) == 0 {
+		servers = orphans
+	}
+	for _, o := range servers {
+		all.URLs, all.Heartbeats = append(all.URLs, o.URLs...), append(all.Heartbeats, o.Heartbeats...)
 	}
 	slices.Sort(all.URLs)
 	slices.Sort(all.Heartbeats)
-	return Options{slices.Compact(all.URLs), slices.Compact(all.Heartbeats)}
+	return Options{URLs: slices.Compact(all.URLs), Heartbeats: slices.Compact(all.Heartbeats)}
+}
+
+// byServer returns the options of the servers that have any, and of those that have left.
+func (s *Service) byServer(ctx context.Context) (servers, orphans map[string]Options) {
+	orphans, _ = s.published().Load(ctx) // then this server's own have to do
+	orphans[s.Server], servers = s.Options, map[string]Options{}
+	for name, o := range orphans {
+		if name == s.Server || s.IsServer(name) {
+			if delete(orphans, name); !o.isEmpty() {
+				servers[name] = o
+			}
+		}
+	}
+	return servers, orphans
+}
+
+// checkOrphans returns a problem for the options of each server that has left, and removes those that are not needed any more.
+func (s *Service) checkOrphans(ctx context.Context) (list []health.Problem) {
+	servers, orphans := s.byServer(ctx)
+	for _, name := range slices.Sorted(maps.Keys(orphans)) {
+		o := orphans[name]
+		if o.Left = cmp.Or(o.Left, time.Now().UTC()); len(servers) > 0 || time.Since(o.Left) > orphanTime {
+			_, _ = s.published().Put(ctx, name, nil) // or the next time
+			continue
+		}
+		_, _ = s.published().Put(ctx, name, &o)
+		list = append(list, health.Warning.Problem("NotificationsEnding",
+			fmt.Sprintf("only %s had the setting notify, and it is no server any more, so notifications end on %s", name, o.Left.Add(orphanTime).Format(time.DateOnly)),
+			"add it to the configuration of the other servers").Of(name))
+	}
+	return list
 }
 
 // Outcome is the result of a test for one target.

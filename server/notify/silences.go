@@ -88,7 +88,7 @@ func changeSilences(r *http.Request, all map[string]Silence) error {
 	if u, ok := request.UserFrom(r.Context()); ok {
 		s.User = u.GetName()
 	}
-	s.Match, s.Until = health.Line(s.Match), time.Now().Add(s.For).UTC()
+	s.Match, s.Until = strings.ToLower(health.Line(s.Match)), time.Now().Add(s.For).UTC()
 	switch _, exists := all[s.Match]; {
 	case s.Match == "" || s.For <= 0 && !exists:
 		return apierrors.NewBadRequest(fmt.Sprintf("there is no silence for %q; `skiff notify silence` lists them", s.Match))

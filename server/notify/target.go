@@ -108,7 +108,7 @@ func withoutSecrets(err error) error {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return refusal("its certificate is not trusted by this box, or not valid now")
 	case errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, http.ErrSchemeMismatch):
-		return refusal("it does not speak TLS; for plain HTTP, use a scheme like ntfy+http")
+		return refusal("it does not speak TLS; for plain HTTP, use http://, or a scheme like ntfy+http://")
 	case errors.As(err, &mail):
 		return refusal(fmt.Sprint("it answers with SMTP status ", mail.Code))
 	case errors.As(err, &errno):

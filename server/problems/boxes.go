@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"golang.org/x/time/rate"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -71,6 +72,9 @@ func (e *Engine) ServeBox(r *http.Request) (any, error) {
 	if _, err := e.Informers.Nodes().Lister().Get(rights.Node()); err != nil {
 		return nil, apierrors.NewForbidden(corev1.Resource("nodes"), rights.Node(), errors.New("only a registered node reports its own box"))
 	}
+	if pace, _ := e.paces.LoadOrStore(rights.Node(), rate.NewLimiter(rate.Every(period), 10)); !pace.(*rate.Limiter).Allow() {
+		return nil, apierrors.NewTooManyRequestsError("the node reports too often")
+	}
 	var box health.Box
 	if err := adminapi.Decode(r, &box); err != nil {
 		return nil, err
@@ -80,6 +84,7 @@ func (e *Engine) ServeBox(r *http.Request) (any, error) {
 
 // forgetBoxes removes those that are neither a node nor a server any more.
 func (e *Engine) forgetBoxes(ctx context.Context) {
+	e.paces.Clear()
 	all, _ := e.boxes.table().Load(ctx) // or the next time
 	for _, s := range e.Servers(ctx) {
 		delete(all, s.ID)

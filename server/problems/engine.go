@@ -61,6 +61,8 @@ type Engine struct {
 	boxes   Boxes
 	latest  atomic.Pointer[result]
 	leading atomic.Bool
+	// paces has a *rate.Limiter for the reports of each node, each of which is a write.
+	paces sync.Map
 
 	// mu is held while a report is made, and protects the rest.
 	mu      sync.Mutex

@@ -16,6 +16,8 @@ const (
 	overAfter, relapseTime = 15 * time.Second, 2 * time.Hour
 	// maxLasting and maxSightings bound the memory if problems keep changing their names.
 	maxLasting, maxSightings = 400, 2000
+	// maxShare keeps one namespace or node from taking all of that.
+	maxShare = 40
 )
 
 // tracker decides which problems last, and when they are over. It only uses the monotonic clock.
@@ -72,11 +74,22 @@ func (t *tracker) see(p health.Problem, now time.Time) {
 	if t.seen[id], s.last = s, now; p.Expected {
 		s.excused = now
 	}
-	if _, lasts := t.lasting[id]; lasts || now.Sub(s.excused) < lastsAfter && now.Sub(s.first) < rebootTime || len(t.lasting) >= maxLasting && p.Subject.Namespace != "" {
+	if _, lasts := t.lasting[id]; lasts || now.Sub(s.excused) < lastsAfter && now.Sub(s.first) < rebootTime || t.isCrowded(p.Subject) {
 		return
 	}
 	const maxApplications = 20
 	p.Applications, p.Objects = slices.Clone(p.Applications[:min(len(p.Applications), maxApplications)]), nil
 	t.lasting[id] = p.Public()
 	t.record(history.Found(p))
+}
+
+// isCrowded reports whether there is no room for another problem of a subject.
+func (t *tracker) isCrowded(subject health.Object) bool {
+	share := 0
+	for _, p := range t.lasting {
+		if p.Subject == subject || subject.Namespace != "" && p.Subject.Namespace == subject.Namespace {
+			share++
+		}
+	}
+	return share >= maxShare || len(t.lasting) >= maxLasting && subject.Namespace != ""
 }

@@ -43,3 +43,21 @@ func TestTracker(t *testing.T) {
 		})
 	}
 }
+
+func TestNobodyCrowdsOthersOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tracker, r := newTracker(map[string]health.Problem{}, func(history.Entry) {}), &health.Report{}
+		for i := range maxLasting {
+			r.Problems = append(r.Problems, health.Problem{Subject: health.Core("Pod", "loud", fmt.Sprint(i))}, health.Problem{Subject: health.Node("loud"), Instance: fmt.Sprint(i)})
+		}
+		quiet := health.Problem{Subject: health.Core("Pod", "quiet", "p")}
+		r.Problems = append(r.Problems, quiet)
+		for range 4 {
+			tracker.update(r, false)
+			time.Sleep(period)
+		}
+		if _, ok := tracker.lasting[quiet.ID()]; !ok || len(tracker.lasting) != 2*maxShare+1 {
+			t.Errorf("%d problems last, the quiet one: %t", len(tracker.lasting), ok)
+		}
+	})
+}

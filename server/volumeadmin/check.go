@@ -23,7 +23,8 @@ func (s *Server) Check(ctx context.Context) (health.Result, error) {
 	}
 	r := health.Result{
 		Summary: health.Summary{Backups: report.Backups}, Period: 5 * time.Minute,
-		Pause: time.Duration(5*report.nodes+len(report.Volumes)) * 50 * time.Millisecond,
+		// Nodes decide how many volumes they report.
+		Pause: time.Duration(5*report.nodes+min(len(report.Volumes), 600)) * 50 * time.Millisecond,
 	}
 	for _, v := range report.Volumes {
 		if v.State == Deleted {

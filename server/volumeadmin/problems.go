@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 )
 
 // displaced returns a problem for each claim that exists, while a volume that it had before is in the trash or
@@ -23,7 +24,7 @@ func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 		switch present := o.after[c.Spec.VolumeName]; {
 		case c.Spec.VolumeName == v.Name:
 			list = append(list, volumeapi.Problem{Name: "VolumeDisplaced", Claim: key, What: fmt.Sprintf("PVC %s is waiting for its volume, which is %s", key, where), Do: "skiff volume undelete " + v.Name})
-		case present != nil && !volumeapi.IsChosen(present):
+		case present != nil && !volumeapi.IsChosen(present) && !isRestoredFrom(present, v.Name):
 			list = append(list, volumeapi.Problem{
 				Name: "VolumeDisplaced", Claim: key, What: fmt.Sprintf("PVC %s has a new volume, while node %s has an earlier one that is %s", key, v.Node, where),
 				Do: fmt.Sprintf("to get that one back: skiff volume undelete %s --replace; to continue without it: skiff kubectl annotate pv %s %s=true",
@@ -35,6 +36,14 @@ func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 		reported[key] = true
 	}
 	return list
+}
+
+// isRestoredFrom reports whether somebody has asked for a backup of another volume as the data of this one.
+func isRestoredFrom(pv *corev1.PersistentVolume, other string) bool {
+	s := volumedata.StatusOf(pv)
+	return slices.ContainsFunc([]volumedata.Transfer{s.Transfer, s.Last}, func(t volumedata.Transfer) bool {
+		return t.Kind == volumedata.Restore && t.From.Volume == other && t.From.Target != "" && t.Error == ""
+	})
 }
 
 // unfinished returns a problem for each undelete that was interrupted before it had created the claim.

@@ -16,6 +16,7 @@ import (
 
 	"skiff/internal/protocol/volumeapi"
 	"skiff/internal/protocol/volumedata"
+	"skiff/server/backup"
 	"skiff/server/backup/volumerepo"
 )
 
@@ -103,6 +104,9 @@ func (p *planner) planRestore(ctx context.Context, v *subject) error {
 func (p *planner) placeRestore(ctx context.Context, v *subject, from volumedata.Saved, near string) error {
 	to := volumedata.Place{Node: cmp.Or(p.Node, near), Area: volumedata.Restores, Parent: p.Dir}
 	candidates := volumedata.Rank(v.name.Namespace, p.nodes, v.pods)
+	if at, _ := backup.OnNode(from.Target); slices.Contains(candidates, at.Node) { // last, or one disk would have the data and its backups
+		candidates = append(slices.DeleteFunc(candidates, func(n string) bool { return n == at.Node }), at.Node)
+	}
 	for _, other := range volumedata.Companions(cmp.Or(v.pv, &corev1.PersistentVolume{}), v.pods, slices.Collect(maps.Values(p.volumes))) {
 		candidates = slices.Insert(candidates, 0, p.nodeOf(other))
 	}

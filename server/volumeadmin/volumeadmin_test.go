@@ -22,6 +22,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
 )
 
 var (
@@ -99,6 +100,8 @@ func TestCopies(t *testing.T) {
 func TestDisplaced(t *testing.T) {
 	fresh, chosen := newVolume("new", box, corev1.VolumeBound), newVolume("chosen", box, corev1.VolumeBound)
 	chosen.Annotations[volumeapi.AnnotationChosen] = "true"
+	restored := newVolume("restored", box, corev1.VolumeBound)
+	volumedata.SetStatus(restored, volumedata.Status{Last: volumedata.Transfer{Kind: volumedata.Restore, From: volumedata.Saved{Volume: "pv", Source: volumedata.Source{Target: "/nas"}}}})
 	ending := claim("data", "new")
 	ending.DeletionTimestamp = &metav1.Time{}
 	for what, test := range map[string]struct {
@@ -110,16 +113,17 @@ func TestDisplaced(t *testing.T) {
 		"created again, retained":  {"Released", claim("data", "new"), "an earlier one that is released"},
 		"created from an export":   {Deleted, claim("data", "pv"), "skiff volume undelete pv"},
 		"somebody has decided":     {Deleted, claim("data", "chosen"), ""},
+		"restored from its backup": {Deleted, claim("data", "restored"), ""},
 		"another claim":            {Deleted, claim("other", "new"), ""},
 		"no pod has used it":       {Deleted, claim("data", ""), ""},
 		"deleted again":            {Deleted, ending, ""},
 		"reported as orphaned too": {Orphaned, claim("data", "new"), ""},
 	} {
-		o := objects{after: map[string]*corev1.PersistentVolume{"new": fresh, "chosen": chosen}}
+		o := objects{after: map[string]*corev1.PersistentVolume{"new": fresh, "chosen": chosen, "restored": restored}}
 		o.setClaims([]corev1.PersistentVolumeClaim{*test.claim})
 		v := Volume{Volume: trashed, State: test.state}
 		if got := o.displaced([]Volume{v, v}); len(got) != min(len(test.want), 1) || !strings.Contains(fmt.Sprint(got), test.want) {
-			t.Errorf("%s: %q, want %q", what, got, test.want)
+			t.Errorf("%s: %v, want %q", what, got, test.want)
 		}
 	}
 }

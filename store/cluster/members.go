@@ -177,6 +177,7 @@ func (s *Store) listServers(ctx context.Context) []Server {
 		one := Server{
 			ID: string(r.ID), Address: string(r.Address), Voter: r.Suffrage == raft.Voter, Leader: r.ID == leader,
 			Witness: st.Witness, Reachable: answers, Foreign: slices.Contains(s.health.foreignServers(), r.ID), LastSeen: s.health.seen(r.ID),
+			Removed: r.ID == s.self() && s.removed.Load(),
 		}
 		if superseded != nil && r.ID == s.self() {
 			one.Superseded = superseded.Error()

@@ -64,6 +64,8 @@ func TestProblemsOfApplications(t *testing.T) {
 		{"pod", "PodFailed", object("v1", "Pod", fmt.Sprintf(`restartPolicy: Never, containers: [{name: main, image: %q, command: ["false"]}]`, host.BoxImage))},
 		{"port", "LoadBalancerPending", object("v1", "Service", "type: LoadBalancer, ports: [{port: 6443}]")},
 		{"closed", "RouteClosed", strings.Replace(ingress("d", "skiff"), "{name: app}", "{name: app, annotations: {konghq.com/plugins: auth}}", 1) + object("v1", "Service", "ports: [{port: 80}]")},
+		{"evicted", "PodsEvicted", deployment(`command: [sh, -c, "head -c 3000000 /dev/zero >/tmp/x; sleep 9999"], resources: {limits: {ephemeral-storage: 1Mi}}`, "")},
+		{"port-name", "ServicePortUnknown", deployment(idle, "") + object("v1", "Service", "type: NodePort, selector: {app: app}, ports: [{port: 80, targetPort: http}]")},
 		{"job", "JobFailed", object("batch/v1", "Job", job)},
 		{"cron", "CronJobFailing", object("batch/v1", "CronJob", `schedule: "* * * * *", jobTemplate: {spec: {`+job+"}}")},
 		{"traefik", "IngressClassMissing", ingress("a", "traefik")},
@@ -217,6 +219,10 @@ func TestProblemsOfBoxes(t *testing.T) {
 		fault{"DataDirExposed c", func() func() {
 			s.check(os.Chmod(c.DataDir, 0o777))
 			return func() { s.check(os.Chmod(c.DataDir, 0o711)) }
+		}},
+		fault{"ForwardingOff c", func() func() {
+			c.Configure("echo 0 >/proc/sys/net/ipv4/ip_forward")
+			return func() { c.Configure("echo 1 >/proc/sys/net/ipv4/ip_forward") }
 		}},
 		fault{"WebhookFailing dead", s.deadWebhook("podtemplates")},
 		fault{"APIServiceUnavailable v1.gone.example.com", s.object("apiservice/v1.gone.example.com", `{apiVersion: apiregistration.k8s.io/v1, kind: APIService,

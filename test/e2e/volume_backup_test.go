@@ -91,7 +91,7 @@ func TestWikiOutlivesItsNode(t *testing.T) {
 
 	one.PowerCut()
 	k.says("skiff volume restore wiki/data", "status")
-	k.Skiff("volume", "restore", "wiki/data")
+	k.prints("is on node two", "volume", "restore", "wiki/data")
 	k.inWiki("wiki", "cat *", "Welcome")
 	k.prints(claim, "kubectl", "-n", "wiki", "get", "pvc/data", "-o", "yaml")
 

@@ -53,7 +53,7 @@ func TestCountersThatStartAgain(t *testing.T) {
 
 func TestPackIsAccurate(t *testing.T) {
 	for v := 1e-6; v < 1e15; v *= 1.37 {
-		if got := float64(pack(resourcemetrics.Sample{Disk: float32(v)}).sample().Disk); math.Abs(got-v) > v*0.002 {
+		if got := float64((resourcemetrics.Sample{Disk: float32(v)}).Pack().Unpack().Disk); math.Abs(got-v) > v*0.002 {
 			t.Errorf("%g has become %g", v, got)
 		}
 	}

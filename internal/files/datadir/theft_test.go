@@ -20,7 +20,7 @@ var afterTheft = map[string][]string{
 	"only an agent has it":                      {"agent/offline.db"},
 	"the users' data, which the command names":  {"pods/", "logs/", "containerd/", "kubelet/", "audit/"},
 	"not secret": slices.Concat(
-		[]string{EndedTokensFile, ClusterFile, SeenFile, "recovered", "upgrade.json", "stuck.txt", "assignments.json", "claims.json", "devices.json", "image-pulls.json",
+		[]string{EndedTokensFile, ClusterFile, SeenFile, RunningFile, "recovered", "upgrade.json", "stuck.txt", "assignments.json", "claims.json", "devices.json", "image-pulls.json",
 			"imported-images.json", "cni/", "bin/", "releases/", "quickstart.log", "quickstart.pid"},
 		in("agent", "authority.crt", "former-authorities", "client.crt", "serving.crt", "cluster.json", "server", "addresses"),
 		in(PKIDir, "server-ca.crt", "client-ca.crt", "front-proxy-ca.crt", "peer-ca.crt", "kubelet-serving-ca.crt", "former-authorities", "lockdown", "ended-passphrases"),

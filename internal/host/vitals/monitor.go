@@ -92,7 +92,7 @@ func (m *Monitor) Box() health.Box {
 
 func (m *Monitor) look(ctx context.Context) health.Box {
 	dirs := append([]string{m.DataDir, datadir.Store(m.DataDir), filepath.Join(m.DataDir, datadir.VolumesDir)}, m.VolumeDirs...)
-	list := append(m.disks.check(dirs), m.sensors.check(os.DirFS("/sys/class"))...)
+	list := slices.Concat(m.disks.check(dirs), m.sensors.check(os.DirFS("/sys/class")), m.sensors.checkForwarding(os.DirFS("/proc/sys")))
 	for _, check := range m.Checks {
 		list = append(list, check(ctx)...)
 	}

@@ -10,8 +10,26 @@ import (
 	"skiff/internal/protocol/health"
 )
 
-// sensors remembers the last drop of the voltage, whose alarm only lasts for seconds.
-type sensors struct{ dropped time.Time }
+// sensors remembers the last drop of the voltage, whose alarm only lasts for seconds, and which IP families have been forwarded.
+type sensors struct {
+	dropped   time.Time
+	forwarded [2]bool
+}
+
+// checkForwarding reads /proc/sys. A node turns forwarding on when it starts, and `sysctl --system` or a firewall may turn it off again.
+func (s *sensors) checkForwarding(sys fs.FS) (list []health.Problem) {
+	for i, name := range []string{"net/ipv4/ip_forward", "net/ipv6/conf/all/forwarding"} {
+		value, _ := fs.ReadFile(sys, name) // the kernel may lack IPv6
+		if on := strings.HasPrefix(string(value), "1"); on || !s.forwarded[i] {
+			s.forwarded[i] = on
+			continue
+		}
+		name = strings.ReplaceAll(name, "/", ".")
+		list = append(list, health.Critical.Problem("ForwardingOff", name+" was turned off, so pods cannot be reached from other boxes",
+			"run `sysctl "+name+"=1` there, and see /etc/sysctl.d and the firewall's settings").Of(name))
+	}
+	return list
+}
 
 // check reads /sys/class; see sysfs-class-thermal and sysfs-class-hwmon in the kernel's Documentation/ABI.
 func (s *sensors) check(sys fs.FS) (list []health.Problem) {

@@ -83,6 +83,15 @@ func TestSensors(t *testing.T) {
 	}
 }
 
+func TestForwarding(t *testing.T) {
+	var s sensors
+	for i, want := range []int{0, 0, 1, 1, 0} {
+		if got := s.checkForwarding(fstest.MapFS{"net/ipv4/ip_forward": {Data: []byte{"01001"[i]}}}); len(got) != want {
+			t.Errorf("step %d: %v", i, got)
+		}
+	}
+}
+
 // TestUnclean checks that a process knows whether the one before has stopped in order.
 func TestUnclean(t *testing.T) {
 	dir := t.TempDir()

@@ -51,6 +51,9 @@ func (find Lookup) Top(ref health.Object, o metav1.Object) (top health.Object, a
 // Source returns "Helm release" or "Manifest" with its name, if one of these has created the object.
 func Source(o metav1.Object) (kind, name string) {
 	notes := o.GetAnnotations()
+	if _, mirror := notes[corev1.MirrorPodAnnotationKey]; mirror { // a node can create these in any namespace
+		return "", ""
+	}
 	if name := notes["meta.helm.sh/release-name"]; isName(name) {
 		return "Helm release", name
 	}

@@ -108,7 +108,7 @@ func (c Client) call(ctx context.Context, node, method, path string, body []byte
 	if response == nil {
 		return nil
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, limit)).Decode(response); err != nil {
+	if err := DecodeResponse(resp.Body, limit, response); err != nil {
 		return fmt.Errorf("response of node %s: %w", node, err)
 	}
 	return nil

@@ -120,7 +120,7 @@ func (c Client) call(ctx context.Context, node, verb string, request, response a
 		return err
 	}
 	defer resp.Body.Close()
-	return json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(response)
+	return volumeapi.DecodeResponse(resp.Body, maxResponse, response)
 }
 
 func (c Client) post(ctx context.Context, node, verb string, request any, header http.Header) (*http.Response, error) {

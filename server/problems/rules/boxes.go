@@ -27,6 +27,8 @@ func boxes(c *Cluster) {
 				if f.breaking(disk(name)); p.Instance == "" {
 					f.affecting(c.users[health.Node(name)]...)
 				}
+			case "ForwardingOff":
+				f.affecting(c.users[health.Node(name)]...)
 			case "DiskFillingUp":
 				f.needing(disk(name))
 			}

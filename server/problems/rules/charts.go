@@ -14,7 +14,7 @@ func charts(c *Cluster) {
 		if failed := meta.FindStatusCondition(o.Status.Conditions, "Failed"); failed != nil && failed.Status == metav1.ConditionTrue {
 			ref := o.ref()
 			f := c.report(ref, failed.LastTransitionTime, critical.Problem("ChartFailed", fmt.Sprintf("the Helm chart %s/%s has failed", ref.Namespace, ref.Name), describe(ref)).Quoting(failed.Message))
-			f.Applications = []string{cmp.Or(o.Spec.TargetNamespace, ref.Namespace) + "/" + ref.Name}
+			f.Applications = []string{asName(cmp.Or(o.Spec.TargetNamespace, ref.Namespace)) + "/" + ref.Name}
 		}
 	}
 }

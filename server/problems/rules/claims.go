@@ -27,7 +27,7 @@ func claims(c *Cluster) {
 					fmt.Sprintf("%s has been deleted, and is Terminating: it loses its volume as soon as pod %s ends", ref, user.Name), howToKeep(claim, get(c.Volumes, "", claim.Spec.VolumeName))))
 			}
 		case claim.Status.Phase == corev1.ClaimLost:
-			add(metav1.Time{}, critical.Problem("ClaimLost", fmt.Sprintf("%s has lost its PersistentVolume %s", ref, claim.Spec.VolumeName),
+			add(metav1.Time{}, critical.Problem("ClaimLost", fmt.Sprintf("%s has lost its PersistentVolume %s", ref, asName(claim.Spec.VolumeName)),
 				"look for its data with `skiff volume list` and `skiff volume list --deleted` before you create the PVC again")).needing(ref)
 		case claim.Status.Phase == corev1.ClaimPending && c.olderThan(moment, claim.CreationTimestamp):
 			if e := c.Warning(claim); e.Message != "" { // otherwise it waits for its first pod
@@ -40,12 +40,12 @@ func claims(c *Cluster) {
 
 // howToKeep says how the data of a deleted claim gets a new one. pv may be nil.
 func howToKeep(c *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) string {
-	first := fmt.Sprintf(`to keep the data: skiff kubectl patch pv %s -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'`, c.Spec.VolumeName)
+	first := fmt.Sprintf(`to keep the data: skiff kubectl patch pv %s -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'`, asName(c.Spec.VolumeName))
 	if pv != nil && pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain {
 		first = "the data is kept (Retain)"
 	}
 	if pv != nil && volumeapi.IsLocal(pv) {
 		return fmt.Sprintf("%s; when the pod has ended: skiff volume undelete %s --replace", first, pv.Name)
 	}
-	return fmt.Sprintf("%s; when the pod has ended, remove the volume's claimRef, and recreate PVC %s with volumeName %s", first, c.Name, c.Spec.VolumeName)
+	return fmt.Sprintf("%s; when the pod has ended, remove the volume's claimRef, and recreate PVC %s with volumeName %s", first, c.Name, asName(c.Spec.VolumeName))
 }

@@ -62,7 +62,7 @@ type Cluster struct {
 	// active are the pods that have not ended.
 	active    []*pod
 	workloads map[health.Object]metav1.Object
-	// users has the pods on a node, with a claim, or behind a Service.
+	// users has the pods on a node, of a workload, with a claim, or behind a Service.
 	users map[health.Object][]*pod
 	// serving has the Services with a ready endpoint.
 	serving  map[health.Object]bool
@@ -157,6 +157,7 @@ func (c *Cluster) index() {
 		p := c.podOf(o)
 		c.active = append(c.active, p)
 		use(health.Node(p.Spec.NodeName), p)
+		use(p.workload, p)
 		for name := range volumes.Claims(o) {
 			use(claimRef(p.Namespace, name), p)
 		}

@@ -11,8 +11,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/kube/nodeutil"
+	"skiff/internal/kube/volumes"
 	"skiff/internal/kube/workload"
 	"skiff/internal/protocol/health"
+	"skiff/internal/protocol/volumedata"
 )
 
 const (
@@ -42,17 +44,23 @@ func checkContainer(c *Cluster, p *pod, s *corev1.ContainerStatus) (health.Probl
 	switch waiting.Reason {
 	case "", "ContainerCreating", "PodInitializing", "RestartingAllContainers", "ContainerStatusUnknown", nodeutil.ReasonNodeShutdown:
 		// Between two crashes, a container runs for a while.
-		if !workload.Crashed(last) || c.olderThan(recovery, last.FinishedAt) ||
-			last.Reason != "OOMKilled" && (s.RestartCount < 2 || last.Reason == "Error" && last.FinishedAt.Sub(last.StartedAt.Time) > stable) {
+		if !workload.Crashed(last) && !p.endsInVain(s.Name, last) || c.olderThan(recovery, last.FinishedAt) ||
+			last.Reason != "OOMKilled" && (s.RestartCount < 2 || last.Reason != "StartError" && last.FinishedAt.Sub(last.StartedAt.Time) > stable) {
 			return health.Problem{}, false
 		}
 	case "CrashLoopBackOff":
 	case "ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "RegistryUnavailable":
-		return imageProblem(p, p.container(s.Name)).Quoting(waiting.Message), true
+		return imageProblem(c, p, p.container(s.Name)).Quoting(waiting.Message), true
 	default:
-		return startProblem(p, s.Name, waiting.Message), true
+		return startProblem(p, asName(s.Name), waiting.Message), true
 	}
 	return crashProblem(c, p, p.container(s.Name), ptr.Deref(last, corev1.ContainerStateTerminated{}))
+}
+
+// endsInVain reports whether a container has completed although it is meant to keep running.
+func (p *pod) endsInVain(name string, last *corev1.ContainerStateTerminated) bool {
+	return last != nil && last.Reason == "Completed" && p.Spec.RestartPolicy == corev1.RestartPolicyAlways &&
+		slices.ContainsFunc(p.Spec.Containers, func(c corev1.Container) bool { return c.Name == name })
 }
 
 func (p *pod) container(name string) corev1.Container {
@@ -62,12 +70,28 @@ func (p *pod) container(name string) corev1.Container {
 // Somebody may have put a password into the name of an image.
 var plainImage = pattern(`^([\w.:/-]+(?:@sha\d+:\w+)?)$`)
 
-func imageProblem(p *pod, spec corev1.Container) health.Problem {
+func imageProblem(c *Cluster, p *pod, spec corev1.Container) health.Problem {
 	advice := fmt.Sprintf("check its name and the credentials for its registry; if no registry has it, run on node %s: skiff images import FILE", p.Spec.NodeName)
 	if spec.ImagePullPolicy == corev1.PullAlways {
 		advice += ", and set imagePullPolicy to IfNotPresent"
 	}
+	if node := formerNode(c, p); node != "" {
+		advice += fmt.Sprintf("; if node %s had it, this makes the file: skiff backup images %[1]s > FILE", node)
+	}
 	return critical.Problem("ImagePullFailing", " cannot get the image "+cmp.Or(firstMatch(plainImage, spec.Image), "of container "+spec.Name), advice)
+}
+
+// formerNode returns the node from which a volume of the pod has come, or "".
+func formerNode(c *Cluster, p *pod) string {
+	for name := range volumes.Claims(p.Pod) {
+		claim := cmp.Or(get(c.Claims, p.Namespace, name), &corev1.PersistentVolumeClaim{})
+		if pv := get(c.Volumes, "", claim.Spec.VolumeName); pv != nil {
+			if former := volumedata.StatusOf(pv).Former; len(former) > 0 {
+				return former[len(former)-1]
+			}
+		}
+	}
+	return ""
 }
 
 func startProblem(p *pod, container, message string) health.Problem {

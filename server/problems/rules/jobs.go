@@ -38,6 +38,10 @@ func jobs(c *Cluster) {
 			if other := latest[key]; other == nil || other.CreationTimestamp.Before(&j.CreationTimestamp) {
 				latest[key] = j
 			}
+		case failed.Type == "" && !succeeded:
+			if c.olderThan(patience, j.CreationTimestamp) {
+				c.reportWorkload(j, metav1.Time{}, warning.Problem("JobFailed", " keeps failing, and is being retried", jobLogs(j)))
+			}
 		case !succeeded:
 			c.reportWorkload(j, failed.LastTransitionTime, warning.Problem("JobFailed", " has failed", jobLogs(j)+"; delete the Job when you have dealt with it").Quoting(failed.Message))
 		}

@@ -23,6 +23,10 @@ func quorum(c *Cluster) {
 	switch self := first(c.Servers, func(s store.Server) bool { return s.ID == c.Self }); {
 	case self.Superseded != "":
 		p = critical.Problem("ServerSuperseded", "server "+c.Self+" refuses writes, because another half of the cluster has superseded its own", "run `skiff status` there")
+	case self.Removed:
+		// That is news to nobody but this box, so it has a subject, and is not sent.
+		c.report(health.Node(c.Self), metav1.Time{}, critical.Problem("ServerRemoved", "server "+c.Self+" no longer belongs to the cluster, so its pods may also run elsewhere", store.RejoinAdvice("")))
+		return
 	case self.External:
 		p = critical.Problem("DatastoreUnavailable", "server "+c.Self+" cannot use etcd, or a leader is being elected", "check etcd, and see that server's log")
 	case len(silent) > 0:

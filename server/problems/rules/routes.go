@@ -60,11 +60,31 @@ func routes(c *Cluster) {
 		}
 	}
 	for _, s := range c.Services {
-		ref := workload.Ref(s)
-		if (used[ref] || s.Spec.Type == corev1.ServiceTypeLoadBalancer) && !c.isServed(ref) && c.olderThan(moment, s.CreationTimestamp) && selectsNothing(c, s) {
+		switch ref := workload.Ref(s); {
+		case !used[ref] && s.Spec.Type != corev1.ServiceTypeLoadBalancer && s.Spec.Type != corev1.ServiceTypeNodePort, !c.olderThan(moment, s.CreationTimestamp):
+		case !c.isServed(ref) && selectsNothing(c, s):
 			c.report(ref, metav1.Time{}, critical.Problem("ServiceWithoutPods", ref.String()+" selects no pods, so requests to it fail", "compare its selector with the labels of the pods"))
+		case lacksAllPorts(s, c.selected(ref)):
+			c.report(ref, metav1.Time{}, critical.Problem("ServicePortUnknown", ref.String()+" has the targetPort "+s.Spec.Ports[0].TargetPort.StrVal+", but no container has a port of that name",
+				"correct one of the names")).affecting(c.selected(ref)...)
 		}
 	}
+}
+
+// lacksAllPorts is false if only some do not exist, because charts name optional ones.
+func lacksAllPorts(s *corev1.Service, pods []*pod) bool {
+	if len(pods) == 0 || len(s.Spec.Selector) == 0 || len(s.Spec.Ports) == 0 || slices.ContainsFunc(s.Spec.Ports, func(p corev1.ServicePort) bool { return p.TargetPort.StrVal == "" }) {
+		return false
+	}
+	names := map[string]bool{}
+	for _, p := range pods[:min(len(pods), maxObjects)] {
+		for _, container := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
+			for _, port := range container.Ports {
+				names[port.Name] = true
+			}
+		}
+	}
+	return !slices.ContainsFunc(s.Spec.Ports, func(p corev1.ServicePort) bool { return names[p.TargetPort.StrVal] })
 }
 
 func (c *Cluster) reportRoute(ref health.Object, p health.Problem) *finding {

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/validation"
+
 	"skiff/internal/kube/nodeutil"
 	"skiff/internal/protocol/health"
 )
@@ -24,7 +26,7 @@ var local = []rule{quorum, boxes}
 // all is the list of the rules. Causes come before what follows from them.
 var all = []rule{
 	servers, boxes, nodes, clocks, upgrades, versions, webhooks, checks,
-	claims, containers, scheduling, startup, readiness, termination,
+	claims, containers, scheduling, startup, readiness, evictions, termination,
 	workloads, jobs, charts, apiServices, loadBalancers, routes,
 }
 
@@ -75,6 +77,14 @@ func describe(o health.Object) string {
 		return fmt.Sprintf("skiff kubectl describe %s %s", strings.ToLower(o.Kind), o.Name)
 	}
 	return fmt.Sprintf("skiff kubectl describe %s -n %s %s", strings.ToLower(o.Kind), o.Namespace, o.Name)
+}
+
+// asName returns a text that should be the name of an object, but that the API does not validate. People paste advice into a shell.
+func asName(text string) string {
+	if len(validation.IsDNS1123Subdomain(text)) > 0 {
+		return "INVALID-NAME"
+	}
+	return text
 }
 
 // firstMatch returns the first group of a pattern in a text, "" if it does not match.

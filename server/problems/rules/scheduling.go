@@ -42,7 +42,7 @@ func scheduling(c *Cluster) {
 func whyUnschedulable(c *Cluster, p *pod, message string) health.Problem {
 	for name := range volumes.Claims(p.Pod) {
 		if get(c.Claims, p.Namespace, name) == nil {
-			return critical.Problem("ClaimMissing", " needs PVC "+name+", which does not exist", "if it was deleted, see `skiff volume list --deleted` before you create it; or correct its name")
+			return critical.Problem("ClaimMissing", " needs PVC "+asName(name)+", which does not exist", "if it was deleted, see `skiff volume list --deleted` before you create it; or correct its name")
 		}
 	}
 	message, _, _ = strings.Cut(message, " preemption: ")

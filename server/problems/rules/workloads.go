@@ -8,16 +8,20 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/kube/workload"
 	"skiff/internal/protocol/health"
 )
 
-// workloads finds those whose pods cannot be created, or whose rollout has stopped.
+// workloads finds those whose pods cannot be created, that have none, or whose rollout has stopped.
 func workloads(c *Cluster) {
 	for _, d := range c.Deployments {
 		refused := first(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool { return c.Type == appsv1.DeploymentReplicaFailure })
 		stalled := first(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool { return c.Reason == "ProgressDeadlineExceeded" })
+		down := first(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool { return c.Type == appsv1.DeploymentAvailable })
 		if refused.Status == corev1.ConditionTrue {
 			c.reportWorkload(d, refused.LastTransitionTime, podsRefused(refused.Message))
+		} else if ref := workload.Ref(d); down.Status == corev1.ConditionFalse && c.olderThan(patience, down.LastTransitionTime) && len(c.users[ref]) == 0 {
+			c.reportWorkload(d, down.LastTransitionTime, critical.Problem("PodsMissing", " has no pods", describe(ref)))
 		} else if stalled.Reason != "" {
 			c.reportWorkload(d, stalled.LastTransitionTime, warning.Problem("RolloutStalled", " is not completing its rollout",
 				fmt.Sprintf("see its new pods, or go back: skiff kubectl rollout undo -n %s deployment/%s", d.Namespace, d.Name)))
