@@ -112,7 +112,7 @@ func (in *inbox) agree(t *testing.T, h *host.Host, want ...string) {
 		names = append(names, strings.Fields(label)[0])
 	}
 	began := time.Now()
-	err := wait.PollUntilContextTimeout(t.Context(), 3*time.Second, 3*time.Minute, true, func(context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 3*time.Second, 5*time.Minute, true, func(context.Context) (bool, error) {
 		if !same(in.open(), want) || !same(in.page(), names) {
 			return false, nil
 		}

@@ -64,7 +64,6 @@ func TestProblemsOfApplications(t *testing.T) {
 		{"pod", "PodFailed", object("v1", "Pod", fmt.Sprintf(`restartPolicy: Never, containers: [{name: main, image: %q, command: ["false"]}]`, host.BoxImage))},
 		{"port", "LoadBalancerPending", object("v1", "Service", "type: LoadBalancer, ports: [{port: 6443}]")},
 		{"closed", "RouteClosed", strings.Replace(ingress("d", "skiff"), "{name: app}", "{name: app, annotations: {konghq.com/plugins: auth}}", 1) + object("v1", "Service", "ports: [{port: 80}]")},
-		{"evicted", "PodsEvicted", deployment(`command: [sh, -c, "head -c 3000000 /dev/zero >/tmp/x; sleep 9999"], resources: {limits: {ephemeral-storage: 1Mi}}`, "")},
 		{"port-name", "ServicePortUnknown", deployment(idle, "") + object("v1", "Service", "type: NodePort, selector: {app: app}, ports: [{port: 80, targetPort: http}]")},
 		{"job", "JobFailed", object("batch/v1", "Job", job)},
 		{"cron", "CronJobFailing", object("batch/v1", "CronJob", `schedule: "* * * * *", jobTemplate: {spec: {`+job+"}}")},
@@ -238,6 +237,14 @@ func TestProblemsOfBoxes(t *testing.T) {
 		}},
 	)
 	s.endure(fault{"WebhookFailing dead", s.deadWebhook("nodes/status, leases")})
+}
+
+// TestProblemsOfEvictions has a cluster of its own, because it takes minutes until the pods come rarely.
+func TestProblemsOfEvictions(t *testing.T) {
+	s := newFaultySite(t, nil)
+	s.endure(fault{"PodsEvicted default", s.object("deployment/app", `{apiVersion: apps/v1, kind: Deployment, metadata: {name: app}, spec: {selector: {matchLabels: {app: app}},
+		template: {metadata: {labels: {app: app}}, spec: {containers: [{name: main, image: "`+host.BoxImage+`",
+		command: [sh, -c, "head -c 3000000 /dev/zero >/tmp/x; sleep 9999"], resources: {limits: {ephemeral-storage: 1Mi}}}]}}}}`)})
 }
 
 func TestProblemsOfVolumes(t *testing.T) {

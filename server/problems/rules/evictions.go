@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,8 +27,12 @@ func evictions(c *Cluster) {
 		}
 	}
 	for _, p := range recent {
-		// Several replicas can go at once. It is a repetition if their successors do as well.
-		if first := earliest[p.workload]; !p.CreationTimestamp.Before(&first) && p.ended().After(first.Time) && !c.olderThan(stable, p.ended()) {
+		// Several replicas can go at once. It is a repetition if their successors do as well. Controllers delete those that
+		// have ended within a minute as they replace them, so one that stays means a backoff.
+		first, ended := earliest[p.workload], p.ended()
+		successor := !p.CreationTimestamp.Before(&first) && ended.After(first.Time)
+		backoff := ended.Sub(p.CreationTimestamp.Time) < time.Minute && c.olderThan(moment/2, ended)
+		if (successor || backoff) && !c.olderThan(stable, ended) {
 			c.reportPod(p, first, critical.Problem("PodsEvicted", fmt.Sprintf(" was evicted or rejected by node %s, like the one before", p.Spec.NodeName),
 				"raise its requests and limits, also for ephemeral-storage, or make it use less: "+describe(p.ref)).Quoting(p.Status.Message)).needing(room(p.Spec.NodeName))
 		}

@@ -254,7 +254,7 @@ describe("the dashboard", () => {
     await look("delete");
     await confirm("Delete");
     await go("");
-    await see("loses its volume as soon as its pods end");
+    await see(/loses its volume as soon as pod photos-\S+ ends/);
     kubectl("delete pod --selector app=photos --grace-period 1 --wait=false");
     await go("storage");
     await button("Purge").waitFor();
