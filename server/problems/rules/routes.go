@@ -3,6 +3,7 @@ package rules
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -42,7 +43,7 @@ func routes(c *Cluster) {
 		}
 		f := c.reportRoute(health.Object{APIVersion: o.APIVersion, Kind: o.Kind, Namespace: o.Namespace, Name: o.Name}, p.Quoting(e.Message))
 		if f.Expected = e.Reason == "InvalidCertificate"; ing != nil && o.Kind == "Ingress" { // cert-manager may be at work
-			for _, b := range backendsOf(ing) {
+			for _, b := range concerned(backendsOf(ing), e.Message) {
 				f.affecting(c.selected(b.service)...)
 			}
 		}
@@ -101,12 +102,28 @@ func checkAccepted(c *Cluster, o *Custom) {
 		return c.Status == metav1.ConditionFalse && (c.Type == "Accepted" || c.Type == "ResolvedRefs")
 	}); why.Type != "" {
 		f := c.reportRoute(o.ref(), critical.Problem("RouteInvalid", " is not accepted, or refers to something that it cannot use", "").Quoting(why.Message)).needing(o.ref())
+		var own []backend
 		for _, service := range o.backends() {
 			if service.Namespace == o.Metadata.Namespace {
-				f.affecting(c.selected(service)...)
+				own = append(own, backend{service: service})
 			}
 		}
+		for _, b := range concerned(own, why.Message) {
+			f.affecting(c.selected(b.service)...)
+		}
 	}
+}
+
+// concerned returns the backends whose Service or host a message names, or all if it names none. One Ingress often has all applications.
+func concerned(all []backend, message string) []backend {
+	words := strings.FieldsFunc(message, func(r rune) bool { return strings.ContainsRune(` ",:;`, r) })
+	named := slices.DeleteFunc(slices.Clone(all), func(b backend) bool {
+		return !slices.Contains(words, b.service.Namespace+"/"+b.service.Name) && !slices.Contains(words, b.host)
+	})
+	if len(named) == 0 {
+		return all
+	}
+	return named
 }
 
 // selectsNothing is false for the Service of a workload that is scaled to zero.
