@@ -241,6 +241,11 @@ func (m *Manager) createV1(cg string) error {
 			if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 				return fmt.Errorf("cgroup: %w", err)
 			}
+			if controller == "memory" {
+				// Before Linux 5.11, a limit only includes the cgroups below if this is set, as systemd does, but not OpenRC. It
+				// cannot be changed while there are any, so after an upgrade that waits for a reboot.
+				_ = write(dir, "memory.use_hierarchy", "1")
+			}
 			if controller == "cpuset" {
 				if err := inheritCpuset(parent, dir); err != nil {
 					return err
