@@ -68,6 +68,39 @@ func (d *Daemon) start(ctx context.Context) error {
 	if err := d.setEnvironment(); err != nil {
 		return err
 	}
+	if err := d.prepareDirectories(ctx); err != nil {
+		return err
+	}
+	// Only what exists before the first new sandbox can be an orphan.
+	netns, err := d.cfg.sandboxNetNS()
+	if err != nil {
+		return err
+	}
+	sockets, err := filepath.Glob(filepath.Join(d.cfg.SocketDir, "*"))
+	if err != nil {
+		return err
+	}
+	if err := d.startServer(ctx); err != nil {
+		return err
+	}
+	if err := d.cfg.reserveDiskSpace(); err != nil {
+		d.log.Warn("cannot reserve disk space for the next start; free some before restarting skiff, or running containers may be lost", "err", err)
+	}
+	d.events = newEventHub(d.services.cri)
+	ctx, d.cancel = context.WithCancel(ctx)
+	if err := d.prepareImages(ctx); err != nil {
+		return err
+	}
+	d.background.Go(func() {
+		if err := d.cleanUpOrphans(ctx, sockets, netns); err != nil && ctx.Err() == nil {
+			d.log.Warn("cannot remove what an earlier daemon left behind", "err", err)
+		}
+	})
+	return nil
+}
+
+// prepareDirectories locks the layout, and repairs what would keep containerd from starting.
+func (d *Daemon) prepareDirectories(ctx context.Context) error {
 	for dir, mode := range map[string]os.FileMode{d.cfg.Root: 0o700, d.cfg.Run: 0o711, d.cfg.SocketDir: 0o711, d.cfg.CNIConfDir: 0o755} {
 		if err := os.MkdirAll(dir, mode); err != nil {
 			return err
@@ -98,14 +131,11 @@ func (d *Daemon) start(ctx context.Context) error {
 	if err := d.cfg.removeDeletedBundles(); err != nil {
 		d.log.Warn("cannot remove the files of deleted containers", "err", err)
 	}
-	netns, err := d.cfg.sandboxNetNS()
-	if err != nil {
-		return err
-	}
-	sockets, err := filepath.Glob(filepath.Join(d.cfg.SocketDir, "*"))
-	if err != nil {
-		return err
-	}
+	return nil
+}
+
+// startServer starts containerd's plugins, and waits until CRI is ready.
+func (d *Daemon) startServer(ctx context.Context) error {
 	restrict, err := restrictOOMScoreAdj()
 	if err != nil {
 		return err
@@ -144,11 +174,11 @@ func (d *Daemon) start(ctx context.Context) error {
 		d.server.Stop()
 		return err
 	}
-	if err := d.cfg.reserveDiskSpace(); err != nil {
-		d.log.Warn("cannot reserve disk space for the next start; free some before restarting skiff, or running containers may be lost", "err", err)
-	}
-	d.events = newEventHub(d.services.cri)
-	ctx, d.cancel = context.WithCancel(ctx)
+	return nil
+}
+
+// prepareImages checks and repairs the images. It fails only if there is none for sandboxes.
+func (d *Daemon) prepareImages(ctx context.Context) error {
 	if err := d.restoreImages(ctx); err != nil {
 		d.log.Error("cannot restore the images", "err", err)
 	}
@@ -156,15 +186,7 @@ func (d *Daemon) start(ctx context.Context) error {
 		d.log.Error("cannot check the images", "err", err)
 	}
 	d.saveImageList(ctx)
-	if err := d.ensurePauseImage(ctx); err != nil {
-		return err
-	}
-	d.background.Go(func() {
-		if err := d.cleanUpOrphans(ctx, sockets, netns); err != nil && ctx.Err() == nil {
-			d.log.Warn("cannot remove what an earlier daemon left behind", "err", err)
-		}
-	})
-	return nil
+	return d.ensurePauseImage(ctx)
 }
 
 // waitReady waits until CRI is ready. It returns an error if containerd fails in a way that would
