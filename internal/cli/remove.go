@@ -90,9 +90,9 @@ func (r *remover) run(ctx context.Context) error {
 	}
 	stopped := node.StopIngress(instance.Of(r.dir)) // Purge removes its files
 	purged := containerd.Purge(ctx, c)
-	errs := []error{stopped, purged, wellknown.Unmount(r.dir), confdir.Dirs{Own: containerd.CNIConfDir(r.dir)}.Unpublish(), r.removeRules()}
+	errs := []error{stopped, purged, wellknown.Unmount(r.dir), r.removeRules()}
 	if r.marker != nil {
-		errs = append(errs, external.Remove(r.dir))
+		errs = append(errs, confdir.Dirs{Own: containerd.CNIConfDir(r.dir)}.Unpublish(), external.Remove(r.dir))
 	}
 	if purged == nil {
 		errs = append(errs, node.RemoveCgroup(instance.Of(r.dir)), r.removeDataDir(ctx))

@@ -35,15 +35,11 @@ type Runtime struct {
 // Open returns the runtime at a CRI socket. It does not wait for the socket to appear. The CNI directories are for a runtime
 // that does not tell its own.
 func Open(endpoint, dataDir, confDir string, binDirs []string) (*Runtime, error) {
-	n, err := newNetwork(dataDir)
-	if err != nil {
-		return nil, err
-	}
 	client, err := remote.Dial(endpoint)
 	if err != nil {
 		return nil, err
 	}
-	return &Runtime{Client: client, assumed: assume(confDir, binDirs), network: n}, nil
+	return &Runtime{Client: client, assumed: assume(confDir, binDirs), network: newNetwork(dataDir)}, nil
 }
 
 // Version implements cri.Runtime.

@@ -9,43 +9,44 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/containernetworking/cni/libcni"
 	"github.com/containernetworking/cni/pkg/invoke"
 
 	"skiff/internal/files/atomicfile"
-	"skiff/internal/files/datadir"
 	"skiff/internal/programs"
 	"skiff/runtime/cni"
+	"skiff/runtime/cni/confdir"
 	"skiff/runtime/containerd"
 )
 
-// network keeps copies of Skiff's network configuration and CNI plugin in the runtime's directories. They are not links,
-// because runtimes only watch their own directory, and pods that mount it could not follow.
+// network keeps copies of Skiff's network configuration and CNI plugin in the runtime's directories.
 type network struct {
 	dataDir string
 	// stage returns the path of the plugin.
-	stage func() (string, error)
-	// made are the files and directories that were created for the runtime, outer ones first.
-	made      []string
-	installed chan struct{}
+	stage  func() (string, error)
+	copies confdir.Copies
+	// markInstalled closes installed.
+	installed     chan struct{}
+	markInstalled func()
 	// plugin is the copy that this process has found or made to be of its version.
 	plugin string
 	// other is the file that the runtime uses in place of Skiff's.
 	other string
 }
 
-func recordFile(dataDir string) string { return filepath.Join(dataDir, "cni", "installed.json") }
+func copiesOf(dataDir string) confdir.Copies {
+	return confdir.Copies(filepath.Join(dataDir, "cni", "installed.json"))
+}
 
-func newNetwork(dataDir string) (*network, error) {
-	n := &network{dataDir: dataDir, installed: make(chan struct{}), stage: func() (string, error) { return stagePlugin(dataDir) }}
-	if err := atomicfile.ReadJSON(recordFile(dataDir), &n.made); err != nil {
-		return nil, err
+func newNetwork(dataDir string) *network {
+	n := &network{dataDir: dataDir, copies: copiesOf(dataDir), installed: make(chan struct{}), stage: func() (string, error) { return stagePlugin(dataDir) }}
+	n.markInstalled = sync.OnceFunc(func() { close(n.installed) })
+	if len(n.copies.Paths()) > 0 {
+		n.markInstalled()
 	}
-	if len(n.made) > 0 {
-		close(n.installed)
-	}
-	return n, nil
+	return n
 }
 
 func stagePlugin(dataDir string) (string, error) {
@@ -60,16 +61,12 @@ func stagePlugin(dataDir string) (string, error) {
 // networks because Skiff was installed or upgraded.
 func (n *network) sync(s settings, hasNetwork bool) error {
 	n.other = ""
-	own := cni.ConfigPath(s.confDir)
-	config, err := os.ReadFile(cni.ConfigPath(containerd.CNIConfDir(n.dataDir)))
-	if errors.Is(err, fs.ErrNotExist) { // the node has no addresses for pods, or does not use Skiff's network
-		if slices.Contains(n.made, own) {
+	source, own, made := cni.ConfigPath(containerd.CNIConfDir(n.dataDir)), cni.ConfigPath(s.confDir), n.copies.Paths()
+	if _, err := os.Stat(source); errors.Is(err, fs.ErrNotExist) { // the node has no addresses for pods, or does not use Skiff's network
+		if slices.Contains(made, own) {
 			return atomicfile.Remove(own)
 		}
 		return nil
-	}
-	if err != nil {
-		return err
 	}
 	files, err := libcni.ConfFiles(s.confDir, []string{".conf", ".conflist", ".json"})
 	if err != nil {
@@ -78,10 +75,10 @@ func (n *network) sync(s settings, hasNetwork bool) error {
 	if len(files) > 0 && !usesSkiff(slices.Min(files), own) {
 		n.other = slices.Min(files)
 	}
-	if !slices.Contains(files, own) && (n.other != "" || hasNetwork && len(n.made) == 0) {
+	if !slices.Contains(files, own) && (n.other != "" || hasNetwork && len(made) == 0) {
 		return nil
 	}
-	if err := n.install(s.binDirs[0], own, config); err != nil {
+	if err := n.install(s.binDirs[0], source, own); err != nil {
 		return fmt.Errorf("cannot give the runtime Skiff's pod network: %w", err)
 	}
 	if _, err := invoke.FindInPath("loopback", s.binDirs); err != nil && s.needsLoopback {
@@ -97,65 +94,21 @@ func usesSkiff(file, own string) bool {
 }
 
 // install copies the plugin first, because the runtime starts pods as soon as it sees the configuration.
-func (n *network) install(binDir, configPath string, config []byte) error {
+func (n *network) install(binDir, source, config string) error {
 	plugin := filepath.Join(binDir, cni.PluginType)
 	if _, err := os.Stat(plugin); err != nil || plugin != n.plugin {
 		staged, err := n.stage()
 		if err != nil {
 			return err
 		}
-		data, err := os.ReadFile(staged)
-		if err != nil {
-			return err
-		}
-		if err := n.writePlugin(plugin, data); err != nil {
+		if err := n.copies.Plugin(staged, plugin); err != nil {
 			return err
 		}
 		n.plugin = plugin
 	}
-	if err := n.record(configPath); err != nil {
-		return err
-	}
-	_, err := cni.WriteList(configPath, config)
-	return err
-}
-
-// record notes a file before it is created.
-func (n *network) record(path string) error {
-	if !slices.Contains(n.made, path) {
-		made := slices.Concat(n.made, datadir.MissingParents(path), []string{path})
-		if err := atomicfile.WriteJSON(recordFile(n.dataDir), made); err != nil {
-			return err
-		}
-		if len(n.made) == 0 {
-			close(n.installed)
-		}
-		n.made = made
-	}
-	return nil
-}
-
-func (n *network) writePlugin(path string, data []byte) error {
-	if err := n.record(path); err != nil {
-		return err
-	}
-	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data) {
-		return nil
-	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	return atomicfile.Write(path, data, 0o755)
+	n.markInstalled()
+	return n.copies.Config(source, config)
 }
 
 // Remove removes what the node of a data directory has put into the directories of a runtime, if anything.
-func Remove(dataDir string) error {
-	var made []string
-	if err := atomicfile.ReadJSON(recordFile(dataDir), &made); err != nil || len(made) == 0 {
-		return err
-	}
-	if err := datadir.RemoveExternal(made); err != nil {
-		return fmt.Errorf("remove the pod network from the container runtime: %w", err)
-	}
-	return atomicfile.Remove(recordFile(dataDir))
-}
+func Remove(dataDir string) error { return copiesOf(dataDir).Remove() }

@@ -42,10 +42,7 @@ func TestNetwork(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		n, err := newNetwork(at("data"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		n := newNetwork(at("data"))
 		n.stage = func() (string, error) { return at("staged"), nil }
 		if err := n.sync(s, false); (err != nil) != (step.failure != "") || err != nil && !strings.Contains(err.Error(), step.failure) {
 			t.Errorf("%s: %v, want %q", step.name, err, step.failure)

@@ -1,39 +1,27 @@
 package confdir
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
-	"skiff/internal/files/atomicfile"
 	"skiff/runtime/cni"
 )
 
 // Multus and the plugins of service meshes build on the configuration that they find in the shared directory. The built-in one is
 // only published there for them, because other runtimes on the box would take it for theirs.
 
-// record has the paths of the copies outside of the data directory.
-type record struct{ Config, Plugin string }
-
-func (d Dirs) recordFile() string { return filepath.Join(filepath.Dir(d.Own), "published.json") }
-func (d Dirs) ownFile() string    { return filepath.Join(d.Own, cni.ConfigFile) }
-func (d Dirs) published() string  { return filepath.Join(d.Shared, cni.ConfigFile) }
-
-func (d Dirs) record() (r record) {
-	_ = atomicfile.ReadJSON(d.recordFile(), &r) // then nothing is known to be published
-	return r
-}
+func (d Dirs) copies() Copies    { return Copies(filepath.Join(filepath.Dir(d.Own), "published.json")) }
+func (d Dirs) ownFile() string   { return filepath.Join(d.Own, cni.ConfigFile) }
+func (d Dirs) published() string { return filepath.Join(d.Shared, cni.ConfigFile) }
 
 // IsPublished reports whether Publish has been called, and the file is still there.
 func (d Dirs) IsPublished() bool {
-	if d.record().Config != d.published() {
-		return false
-	}
 	_, err := os.Stat(d.published())
-	return err == nil
+	return err == nil && slices.Contains(d.copies().Paths(), d.published())
 }
 
 // Publish copies the built-in configuration and plugin to the shared directories. It returns fs.ErrNotExist if there is no
@@ -42,30 +30,17 @@ func (d Dirs) Publish() error {
 	if _, err := os.Stat(d.ownFile()); err != nil {
 		return err
 	}
-	r := record{Config: d.published(), Plugin: filepath.Join(d.Bin[1], cni.PluginType)}
-	if r != d.record() {
-		if _, err := os.Stat(r.Config); err == nil && !haveSameName(r.Config, d.ownFile()) {
-			return fmt.Errorf("%s belongs to a node with another data directory", r.Config)
-		}
-		if err := errors.Join(d.Unpublish(), atomicfile.WriteJSON(d.recordFile(), r)); err != nil {
-			return err
-		}
+	if _, err := os.Stat(d.published()); err == nil && !d.IsPublished() && !haveSameName(d.published(), d.ownFile()) {
+		return fmt.Errorf("%s belongs to a node with another data directory", d.published())
 	}
-	// Multus looks for the plugin from within its container, where a link would lead nowhere.
-	if err := copyProgram(filepath.Join(d.Bin[0], cni.PluginType), r.Plugin); err != nil {
+	if err := d.copies().Plugin(filepath.Join(d.Bin[0], cni.PluginType), filepath.Join(d.Bin[1], cni.PluginType)); err != nil {
 		return err
 	}
 	return d.Update()
 }
 
 // Update passes changes of the built-in plugin's settings on to the published configuration.
-func (d Dirs) Update() error {
-	data, err := os.ReadFile(d.ownFile())
-	if err == nil {
-		_, err = cni.WriteList(d.published(), data)
-	}
-	return err
-}
+func (d Dirs) Update() error { return d.copies().Config(d.ownFile(), d.published()) }
 
 func haveSameName(a, b string) bool {
 	one, errA := read(a)
@@ -73,31 +48,8 @@ func haveSameName(a, b string) bool {
 	return errA == nil && errB == nil && one.Name == two.Name
 }
 
-func copyProgram(from, to string) error {
-	program, err := os.ReadFile(from)
-	if err != nil {
-		return err
-	}
-	if have, _ := os.ReadFile(to); bytes.Equal(have, program) {
-		return nil
-	}
-	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
-		return err
-	}
-	return atomicfile.WriteSync(to, program, 0o755)
-}
-
 // Unpublish removes the copies. It only needs d.Own.
-func (d Dirs) Unpublish() error {
-	r := d.record()
-	if filepath.Base(r.Config) != cni.ConfigFile || filepath.Base(r.Plugin) != cni.PluginType {
-		return nil
-	}
-	if err := errors.Join(atomicfile.Remove(r.Config), atomicfile.Remove(r.Plugin)); err != nil {
-		return err
-	}
-	return atomicfile.Remove(d.recordFile())
-}
+func (d Dirs) Unpublish() error { return d.copies().Remove() }
 
 // Withdraw removes the built-in configuration. One with chained plugins stays in d.Own, for a return to the built-in network.
 func (d Dirs) Withdraw() error {
