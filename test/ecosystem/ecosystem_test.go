@@ -10,11 +10,13 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"skiff/internal/files/datadir"
 	"skiff/test/e2e/host"
 	"skiff/test/script"
 )
@@ -40,6 +42,11 @@ func TestEcosystem(t *testing.T) {
 	if err := host.Usable(); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() {
+		if err := datadir.RemoveExternal(mountPoints.made); err != nil {
+			t.Error(err)
+		}
+	})
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".txtar")
 		if versions[name] == nil {
@@ -158,9 +165,19 @@ func (b *box) restart(_ *testscript.TestScript, flags []string) {
 	b.Start(flags...)
 }
 
+// mountPoints are the directories that private has created on the machine.
+var mountPoints struct {
+	sync.Mutex
+	made []string
+}
+
 // private keeps what pods write to their hostPath volumes from the machine, and from other boxes.
 func (b *box) private(ts *testscript.TestScript, dirs []string) {
 	for _, dir := range dirs {
+		// Only the mount is the box's own. Removing its mount point would take it from other boxes too, so that waits for the end.
+		mountPoints.Lock()
+		mountPoints.made = append(mountPoints.made, datadir.MissingParents(filepath.Join(dir, "file"))...)
+		mountPoints.Unlock()
 		// Mounts that are only covered would still count as those of another instance.
 		const script = `mkdir -p "$0" && { umount -ql "$0"/*; mount -t tmpfs -o mode=755 tmpfs "$0"; }`
 		if r := b.Run("sh", "-c", script, dir); r.Code != 0 {

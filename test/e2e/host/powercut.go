@@ -25,7 +25,7 @@ func (h *Host) PowerCut() {
 		h.Kill()
 	}
 	in := instance.Of(h.DataDir)
-	if err := errors.Join(h.place.killAll(in), h.renewView(), h.unmountAll(in), removeCgroups(in), os.RemoveAll(in.RunDir()), h.renewNamespace()); err != nil {
+	if err := errors.Join(h.place.killAll(in), h.renewView(), h.unmountAll(in), removeCgroups(in), removeRunDir(in), h.renewNamespace()); err != nil {
 		h.t.Fatalf("cut the power of %s: %v", h.Name, err)
 	}
 }
@@ -120,6 +120,18 @@ func removeCgroups(in instance.Instance) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// removeRunDir also removes the network namespaces of pods, to which it has links: all hosts share their directory.
+func removeRunDir(in instance.Instance) error {
+	_ = filepath.WalkDir(in.RunDir(), func(path string, _ fs.DirEntry, _ error) error {
+		if target, err := os.Readlink(path); err == nil && strings.HasPrefix(target, "/var/run/netns/cni-") {
+			_ = unix.Unmount(target, unix.MNT_DETACH) // it may have gone with the host's mounts
+			_ = os.Remove(target)
+		}
+		return nil
+	})
+	return os.RemoveAll(in.RunDir())
 }
 
 // renewNamespace replaces the network namespace with a new one that has the same address.
