@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/internal/kube/nodeutil"
 	"skiff/internal/version"
 )
 
@@ -225,11 +226,14 @@ func (m *nodeStatusManager) setCondition(n *corev1.Node, c corev1.NodeCondition)
 func (m *nodeStatusManager) readyCondition() corev1.NodeCondition {
 	s := m.runtime.status()
 	err := errors.Join(s.down, s.network, m.podCIDRs.lastError())
+	reason := "KubeletNotReady"
 	if m.shuttingDown.Load() {
 		err = errShuttingDown
+	} else if s.hasWorked {
+		reason = nodeutil.ReasonCannotStartPods
 	}
 	if err != nil {
-		return corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionFalse, Reason: "KubeletNotReady", Message: strings.ReplaceAll(err.Error(), "\n", ", ")}
+		return corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionFalse, Reason: reason, Message: strings.ReplaceAll(err.Error(), "\n", ", ")}
 	}
 	return corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionTrue, Reason: "KubeletReady", Message: "kubelet is posting ready status"}
 }

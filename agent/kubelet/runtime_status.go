@@ -41,8 +41,10 @@ type runtimeStatus struct {
 	// down is why no pod can run, nil if pods can run. network is why only pods on the host network
 	// can run, nil if all can.
 	down, network error
-	features      *corev1.NodeFeatures
-	handlers      []corev1.NodeRuntimeHandler
+	// hasWorked is true once down has been nil. The pods' containers are known from then on.
+	hasWorked bool
+	features  *corev1.NodeFeatures
+	handlers  []corev1.NodeRuntimeHandler
 }
 
 var errRuntimeNotChecked = errors.New("container runtime status check may not have completed yet")
@@ -93,6 +95,7 @@ func (r *runtimeMonitor) refresh(ctx context.Context) (changed bool) {
 			r.version.Store(&v.RuntimeVersion)
 		}
 	}
+	status.hasWorked = old.hasWorked || status.down == nil
 	r.last.Store(status)
 	return !sameError(old.down, status.down) || !sameError(old.network, status.network) || !equality.Semantic.DeepEqual(old.features, status.features) ||
 		!equality.Semantic.DeepEqual(old.handlers, status.handlers)

@@ -180,7 +180,7 @@ func (s *switching) broken(t *testing.T) {
 	write(t, s.conf("two", "10-other.conflist"), "{")
 	// A new pod makes the node look at once.
 	s.node.Kubectl("run", "later", "--image", host.BoxImage, "--overrides", `{"spec": {"nodeName": "two", "terminationGracePeriodSeconds": 0}}`, "--", "sleep", "inf")
-	awaitMatch(t, s.node, "^NoSchedule/False .*10-other.conflist is invalid", "kubectl", ready...)
+	awaitMatch(t, s.node, "^NoSchedule NoExecute/False .*10-other.conflist is invalid", "kubectl", ready...)
 	if err := os.RemoveAll(s.conf("two", "")); err != nil { // containerd would exit
 		t.Fatal(err)
 	}

@@ -48,7 +48,7 @@ func TestOtherRuntime(t *testing.T) {
 
 	t.Log("its pods are in the cluster's network")
 	applyFile(t, server, "testdata/runtimes/pods.yaml")
-	server.Kubectl("wait", "--for=condition=Ready", "pod/web", "pod/client", "pod/job", "--timeout=90s")
+	server.Kubectl("wait", "--for=condition=Ready", "pod/web", "pod/client", "pod/job", "pod/crashing", "pod/idle", "--timeout=90s")
 	reach := func(from, address string) {
 		t.Helper()
 		shows("served", "kubectl", "exec", from, "--", "sh", "-c", `printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 2 `+address)
@@ -67,12 +67,14 @@ func TestOtherRuntime(t *testing.T) {
 
 	t.Log("the socket goes away and returns")
 	state := func() string {
-		return server.Kubectl("get", "pod", "web", "-o", "jsonpath={.status.podIP} {..containerID} {..restartCount}")
+		return server.Kubectl("get", "pod", "web", "-o", "jsonpath={.status.podIP} {..containerID} {..restartCount} {.metadata.deletionTimestamp} {.status.conditions}")
 	}
 	before := state()
 	rt.Kill()
 	shows("because its container runtime does not work", "status", "--all")
-	reach("client", web+" 80")
+	server.Kubectl("exec", "client", "--", "sh", "-c", "echo | nc -w 1 "+server.Kubectl("get", "pod", "crashing", "-o", "jsonpath={.status.podIP}")+" 80")
+	shows("DeletionByTaintManager", "kubectl", "get", "pod", "crashing", "-o", "jsonpath={.status.conditions[*].reason}")
+	reach("client", server.Kubectl("get", "service", "web", "-o", "jsonpath={.spec.clusterIP}")+" 80")
 	if err := os.Remove(filepath.Join(rt.BinDir, "skiff-cni")); err != nil {
 		t.Fatal(err)
 	}
@@ -81,5 +83,18 @@ func TestOtherRuntime(t *testing.T) {
 	if after := state(); after != before {
 		t.Errorf("the pod was %s, and is %s", before, after)
 	}
-	server.Kubectl("delete", "pod", "web", "--timeout=60s") // needs the plugin
+	server.Kubectl("wait", "--for=delete", "pod/crashing", "--timeout=60s") // needs the plugin
+
+	t.Log("the cluster switches to another pod network")
+	server.Stop()
+	server.Start("--disable", "pod-network", "--cni-conf-dir", t.TempDir())
+	awaitMatch(t, agent, "!skiff|skv", "ip", "link")
+	awaitMatch(t, agent, "!conflist", "ls", rt.ConfDir)
+	for _, plugin := range []string{"ptp", "host-local"} {
+		if err := os.Symlink(filepath.Join(cniPlugins, plugin), filepath.Join(rt.BinDir, plugin)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(t, filepath.Join(rt.ConfDir, "10-other.conflist"), (&switching{dir: t.TempDir()}).otherList("box"))
+	shows("True 10.42.200.", "kubectl", "get", "pod", "idle", "-o", `jsonpath={.status.conditions[?(@.type=="Ready")].status} {.status.podIP}`)
 }

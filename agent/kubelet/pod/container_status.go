@@ -222,7 +222,7 @@ func (w *worker) setReady(c *corev1.Container, s *corev1.ContainerStatus, init b
 		}
 		if w.m.probes.Started(w.uid, c, id) {
 			s.Started = &yes
-			s.Ready = w.shutdown == nil && w.m.probes.Ready(w.uid, c, id)
+			s.Ready = w.shutdown == nil && w.m.probes.Ready(w.uid, c, id) && !w.mayHaveExited(id)
 		}
 	case init && !container.IsSidecar(c) && s.State.Terminated != nil && s.State.Terminated.ExitCode == 0:
 		s.Ready = true

@@ -1,7 +1,6 @@
 package pod
 
 import (
-	"bytes"
 	"context"
 	"os"
 	"path/filepath"
@@ -12,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
-	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/container"
 	"skiff/internal/files/diskusage"
 )
@@ -47,8 +45,8 @@ func (m *Manager) addDeletedFiles(ctx context.Context, pod *corev1.Pod, u *DiskU
 		if !c.running {
 			continue
 		}
-		for pid := range bytes.FieldsSeq(cgroup.ReadFile(filepath.Join(m.cfg.Cgroups.Dir("cpu", path), c.id, "cgroup.procs"))) {
-			containers[c.name] = append(containers[c.name], "/proc/"+string(pid))
+		for _, pid := range m.cfg.Cgroups.Processes(path, c.id) {
+			containers[c.name] = append(containers[c.name], "/proc/"+pid)
 		}
 	}
 	if !pod.Spec.HostPID { // with that, it is normal to have the files of other containers open

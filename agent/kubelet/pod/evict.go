@@ -171,10 +171,10 @@ func contentMemory(volumes container.Volumes, pod *corev1.Pod) (sum int64) {
 	return sum
 }
 
-// containerUsage reads the usage of a container, whose cgroup has a prefix in CRI-O.
+// containerUsage reads the usage of a container.
 func containerUsage(read *cgroup.Reader, pod, id string) (usage *cgroup.Usage, err error) {
-	for _, prefix := range []string{"/", "/crio-"} {
-		if usage, err = read.Basic(pod + prefix + id); !errors.Is(err, fs.ErrNotExist) {
+	for _, path := range cgroup.ContainerPaths(pod, id) {
+		if usage, err = read.Basic(path); !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 	}

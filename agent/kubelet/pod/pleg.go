@@ -48,6 +48,7 @@ func (m *Manager) subscribe(ctx context.Context) {
 		if m.cfg.EventsEnded != nil {
 			m.cfg.EventsEnded(ctx)
 		}
+		m.refreshAll()
 		chans.Sleep(ctx, time.Second)
 	}
 }
@@ -117,5 +118,10 @@ func (m *Manager) relist(ctx context.Context) {
 	for uid := range uids {
 		m.worker(uid)
 	}
+	m.refreshAll()
+}
+
+// refreshAll makes every worker read its state from the runtime again.
+func (m *Manager) refreshAll() {
 	m.eachWorker(func(w *worker) { w.post(func(w *worker) { w.stale = true }) })
 }

@@ -120,7 +120,7 @@ func (a *actuation) checkMemory(cgroups *cgroup.Manager, qos corev1.PodQOSClass)
 	}
 	check("pod", cgroup.PodResources(a.pod, qos).Memory, path)
 	for _, u := range a.updates {
-		check(fmt.Sprintf("container %q", u.container.Name), u.to.Memory.Limit, path+"/"+u.id, path+"/crio-"+u.id)
+		check(fmt.Sprintf("container %q", u.container.Name), u.to.Memory.Limit, cgroup.ContainerPaths(path, u.id)...)
 	}
 	if len(errs) > 0 {
 		return fmt.Errorf("cannot decrease memory limits: %w", utilerrors.NewAggregate(errs))

@@ -29,12 +29,11 @@ func (w *worker) sync(ctx context.Context) {
 		next, err := w.runtime.refresh(ctx, w.m, string(w.uid))
 		if err != nil {
 			if ctx.Err() == nil {
-				w.log().Error("cannot read the pod's state from the runtime", "err", err)
+				w.syncWithoutRuntime(err)
 			}
-			w.wake(time.Now().Add(time.Second))
 			return
 		}
-		w.runtime, w.stale = next, false
+		w.runtime, w.stale, w.runtimeLost = next, false, time.Time{}
 	}
 	if w.pod == nil {
 		w.syncOrphan()

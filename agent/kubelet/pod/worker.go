@@ -53,6 +53,8 @@ type worker struct {
 
 	runtime runtimeState
 	stale   bool
+	// runtimeLost is since when runtime cannot be refreshed.
+	runtimeLost time.Time
 
 	admitted bool
 	// allocated is true once the pod has its devices. deviceErr is why a pod that has run before waits for them.

@@ -137,11 +137,8 @@ func (c *Collector) podReading(reader *cgroup.Reader, p Pod) (reading, error) {
 	if p.Object.Spec.HostNetwork || len(p.Containers) == 0 {
 		return r, nil
 	}
-	for _, prefix := range prefixes {
-		if pids := c.processes(path + prefix + p.Containers[0].ID); len(pids) > 0 {
-			r.addLinks(links(pids[0]))
-			break
-		}
+	if pids := c.Cgroups.Processes(path, p.Containers[0].ID); len(pids) > 0 {
+		r.addLinks(links(pids[0]))
 	}
 	return r, nil
 }

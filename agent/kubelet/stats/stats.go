@@ -171,9 +171,6 @@ func startOf(p *corev1.Pod, name string) time.Time {
 	return time.Time{}
 }
 
-// prefixes are what runtimes put before the IDs in the names of the containers' cgroups.
-var prefixes = []string{"/", "/crio-"}
-
 // read reads the usage of a container in a pod.
 func (u *containerUsage) read(r *cgroup.Reader, pod *podUsage, all bool) (err error) {
 	if u.last != nil && pod.usage.IsSame(pod.last) { // then nothing has changed in its containers
@@ -182,8 +179,8 @@ func (u *containerUsage) read(r *cgroup.Reader, pod *podUsage, all bool) (err er
 		u.usage = &same
 		return nil
 	}
-	for _, prefix := range prefixes {
-		if err = u.readFrom(r, pod.path+prefix+u.ID, all); !errors.Is(err, fs.ErrNotExist) {
+	for _, path := range cgroup.ContainerPaths(pod.path, u.ID) {
+		if err = u.readFrom(r, path, all); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -16,3 +16,13 @@ func IsReady(n *corev1.Node) bool {
 	c := ReadyCondition(n)
 	return c != nil && c.Status == corev1.ConditionTrue
 }
+
+// ReasonCannotStartPods is the reason of a node that is NotReady for lack of a container runtime or a pod network, but still
+// knows which of its pods are ready.
+const ReasonCannotStartPods = "KubeletCannotStartPods"
+
+// ReportsPods reports whether the statuses of a node's pods can be relied on.
+func ReportsPods(n *corev1.Node) bool {
+	c := ReadyCondition(n)
+	return IsReady(n) || c != nil && c.Status == corev1.ConditionFalse && c.Reason == ReasonCannotStartPods
+}

@@ -15,7 +15,6 @@ import (
 	"github.com/containernetworking/cni/libcni"
 	"github.com/containernetworking/cni/pkg/invoke"
 
-	"skiff/internal/protocol/health"
 	"skiff/runtime/cni"
 )
 
@@ -54,7 +53,7 @@ func (d Dirs) Choose(other bool) (c Choice, err error) {
 		return c, err
 	}
 	if err := c.load(d.Bin); err != nil {
-		return c, fmt.Errorf("the network configuration %s %s%s", c.File, strings.ReplaceAll(err.Error(), "\n", " "), health.PodsStay)
+		return c, fmt.Errorf("the network configuration %s %s", c.File, strings.ReplaceAll(err.Error(), "\n", " "))
 	}
 	if other && len(c.Ignored) > 0 && strings.HasPrefix(c.Types[0], "multus") {
 		c.Ignored = c.Ignored[1:] // its default network

@@ -100,7 +100,7 @@ func (r *reconciler) onLease(_, new *coordinationv1.Lease, enqueue func(string))
 }
 
 func (r *reconciler) onNode(old, new *corev1.Node, enqueue func(string)) {
-	if (old != nil && runsPods(old)) != (new != nil && runsPods(new)) {
+	if (old != nil && nodeutil.IsReady(old)) != (new != nil && nodeutil.IsReady(new)) {
 		r.enqueueNotReady(enqueue)
 	}
 	if new == nil {
@@ -127,6 +127,9 @@ func (r *reconciler) onNode(old, new *corev1.Node, enqueue func(string)) {
 }
 
 func isUnchanged(a, b *corev1.Node) bool {
+	if nodeutil.ReportsPods(a) != nodeutil.ReportsPods(b) {
+		return false
+	}
 	if a.Spec.Unschedulable != b.Spec.Unschedulable || !apiequality.Semantic.DeepEqual(a.Spec.Taints, b.Spec.Taints) || len(a.Status.Conditions) != len(b.Status.Conditions) {
 		return false
 	}
@@ -149,7 +152,7 @@ func (r *reconciler) onPod(_, new *corev1.Pod, enqueue func(string)) {
 		return
 	}
 	if n, err := r.nodes.Get(new.Spec.NodeName); err == nil {
-		if nodeutil.ReadyCondition(n) != nil && !runsPods(n) {
+		if nodeutil.ReadyCondition(n) != nil && !nodeutil.ReportsPods(n) {
 			enqueue(n.Name)
 		}
 	}
@@ -171,7 +174,7 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	if err := r.checkTaints(ctx, node); err != nil {
 		return reconcile.Result{}, err
 	}
-	if nodeutil.ReadyCondition(node) != nil && !runsPods(node) {
+	if nodeutil.ReadyCondition(node) != nil && !nodeutil.ReportsPods(node) {
 		if err := r.markPodsNotReady(ctx, node.Name); err != nil {
 			return reconcile.Result{}, err
 		}

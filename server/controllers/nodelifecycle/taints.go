@@ -68,7 +68,7 @@ func (r *reconciler) withoutEvictions(n *corev1.Node, want []corev1.Taint) ([]co
 	}
 	return slices.DeleteFunc(want, func(t corev1.Taint) bool {
 		has := slices.ContainsFunc(n.Spec.Taints, func(h corev1.Taint) bool { return h.MatchTaint(&t) })
-		return evicts(t) && (runsPods(n) || mode == stateFullDisruption || mode == statePartialDisruption && !has)
+		return evicts(t) && (mode == stateFullDisruption || mode == statePartialDisruption && !has)
 	}), nil
 }
 

@@ -1,13 +1,10 @@
 package nodelifecycle
 
 import (
-	"strings"
-
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
 	"skiff/internal/kube/nodeutil"
-	"skiff/internal/protocol/health"
 )
 
 // zoneState determines whether pods are evicted from unready nodes. If many nodes are unready at
@@ -44,7 +41,7 @@ func (r *reconciler) zoneStateOf(n *corev1.Node) (zoneState, error) {
 		if o.Name == n.Name {
 			o = n
 		}
-		ok := runsPods(o)
+		ok := nodeutil.IsReady(o)
 		if ok {
 			anywhere++
 		}
@@ -66,12 +63,6 @@ func (r *reconciler) zoneStateOf(n *corev1.Node) (zoneState, error) {
 	return stateNormal, nil
 }
 
-// runsPods reports whether the pods that run on a node are well, even if it cannot start new ones.
-func runsPods(n *corev1.Node) bool {
-	c := nodeutil.ReadyCondition(n)
-	return nodeutil.IsReady(n) || c != nil && c.Status == corev1.ConditionFalse && strings.Contains(c.Message, health.PodsStay)
-}
-
 // zone returns the node's region and zone.
 func zone(n *corev1.Node) [2]string {
 	return [2]string{n.Labels[corev1.LabelTopologyRegion], n.Labels[corev1.LabelTopologyZone]}
@@ -85,7 +76,7 @@ func (r *reconciler) enqueueNotReady(enqueue func(string)) {
 		return
 	}
 	for _, n := range all {
-		if !runsPods(n) {
+		if !nodeutil.IsReady(n) {
 			enqueue(n.Name)
 		}
 	}

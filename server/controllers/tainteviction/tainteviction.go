@@ -1,5 +1,8 @@
 // Package tainteviction deletes pods that do not tolerate a NoExecute taint of their node, either
 // immediately or when their toleration period ends.
+//
+// Unlike upstream, it keeps ready pods on a node that is NotReady. Such a node has lost its container runtime or its
+// network configuration, which running pods do not need. On any other, the node lifecycle controller marks them as not ready.
 package tainteviction
 
 import (
@@ -79,7 +82,10 @@ func (r *reconciler) onNode(old, new *corev1.Node, enqueue func(string)) {
 }
 
 func (r *reconciler) onPod(old, new *corev1.Pod, enqueue func(string)) {
-	if new == nil || new.Spec.NodeName == "" || old != nil && old.Spec.NodeName != "" && len(old.Spec.Tolerations) == len(new.Spec.Tolerations) {
+	if new == nil || new.Spec.NodeName == "" {
+		return
+	}
+	if old != nil && old.Spec.NodeName != "" && len(old.Spec.Tolerations) == len(new.Spec.Tolerations) && pods.IsReady(old) == pods.IsReady(new) {
 		return
 	}
 	if n, err := r.nodes.Get(new.Spec.NodeName); err == nil && len(noExecuteTaints(n)) > 0 {
@@ -113,7 +119,8 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 }
 
 // evictionTime returns the time when the pod must be evicted. It returns false if the pod tolerates
-// the taints indefinitely. Each toleration period starts when the taint was added.
+// the taints indefinitely. Each toleration period starts when the taint was added, or when the pod stopped being ready on a
+// node that is not.
 func (r *reconciler) evictionTime(p *corev1.Pod, taints []corev1.Taint) (time.Time, bool) {
 	var first time.Time
 	found := false
@@ -126,6 +133,12 @@ func (r *reconciler) evictionTime(p *corev1.Pod, taints []corev1.Taint) (time.Ti
 		// The whole cluster may have been switched off, one box after the other. They need time to boot.
 		if t.Key == corev1.TaintNodeNotReady || t.Key == corev1.TaintNodeUnreachable {
 			since = slices.MaxFunc([]time.Time{since, r.started}, time.Time.Compare)
+		}
+		if ready := pods.Condition(p, corev1.PodReady); t.Key == corev1.TaintNodeNotReady && ready != nil {
+			if ready.Status == corev1.ConditionTrue {
+				continue
+			}
+			since = slices.MaxFunc([]time.Time{since, ready.LastTransitionTime.Time}, time.Time.Compare)
 		}
 		at, forever, tolerated := since, false, false
 		var shortest *int64

@@ -35,10 +35,13 @@ func nodes(c *Cluster) {
 			switch {
 			case strings.Contains(ready.Message, "--disable pod-network"):
 				p.Advice = "install a pod network such as Cilium, Calico or flannel; if there is one, see its pod on that node"
-			case strings.Contains(ready.Message, health.PodsStay):
+			case strings.Contains(ready.Message, "the network configuration "):
 				p.Advice = "correct the network configuration there; the node recovers by itself"
 			case n.Spec.PodCIDR == "":
 				p.Advice = "it has no podCIDR: check that cluster-cidr has room for another node"
+			}
+			if nodeutil.ReportsPods(n) {
+				p.Advice += "; meanwhile it starts no pods, but those that are ready stay"
 			}
 			c.reportDown(n.Name, since, p.Quoting(ready.Message)).needing(nodeUpdates)
 		default:

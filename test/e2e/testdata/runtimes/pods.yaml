@@ -4,6 +4,7 @@ metadata: {name: web, labels: {app: web}}
 spec:
   nodeName: other
   terminationGracePeriodSeconds: 1
+  tolerations: [{key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 1}]
   containers:
     - name: main
       image: skiff.test/box:v1
@@ -28,9 +29,28 @@ spec:
 ---
 apiVersion: v1
 kind: Pod
+metadata: {name: crashing}
+spec:
+  nodeName: other
+  tolerations: [{key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 1}]
+  containers:
+    - {name: main, image: skiff.test/box:v1, command: [nc, -l, -p, "80"]} # exits after one connection
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: idle}
+spec:
+  nodeName: other
+  terminationGracePeriodSeconds: 1
+  containers:
+    - {name: main, image: skiff.test/box:v1, command: [sleep, "1000"]}
+---
+apiVersion: v1
+kind: Pod
 metadata: {name: client}
 spec:
   nodeName: server
+  terminationGracePeriodSeconds: 1
   containers:
     - {name: main, image: skiff.test/box:v1, command: [sleep, "1000"]}
 ---
