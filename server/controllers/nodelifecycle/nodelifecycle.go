@@ -146,13 +146,14 @@ func isUnchanged(a, b *corev1.Node) bool {
 	return true
 }
 
-// onPod enqueues the node of a ready pod if the node is not ready.
+// onPod enqueues the node of a ready pod if the node has stopped reporting. A kubelet that runs would undo the mark at once, for
+// example during a shutdown, and the two would take turns.
 func (r *reconciler) onPod(_, new *corev1.Pod, enqueue func(string)) {
 	if new == nil || new.Spec.NodeName == "" || !pods.IsReady(new) {
 		return
 	}
 	if n, err := r.nodes.Get(new.Spec.NodeName); err == nil {
-		if nodeutil.ReadyCondition(n) != nil && !nodeutil.ReportsPods(n) {
+		if c := nodeutil.ReadyCondition(n); c != nil && c.Status == corev1.ConditionUnknown {
 			enqueue(n.Name)
 		}
 	}
