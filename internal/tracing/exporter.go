@@ -23,6 +23,7 @@ import (
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/keepalive"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/apis/apiserver"
 	"k8s.io/apiserver/pkg/apis/apiserver/install"
@@ -53,6 +54,8 @@ type Exporter struct {
 	endpoint string
 	// share is the part of all traces that is sampled, from 0 to 1.
 	share float64
+	// dialOptions are for tests.
+	dialOptions []grpc.DialOption
 
 	// start sets the other fields. Commands that only read the configuration never call it.
 	start sync.Once
@@ -86,7 +89,11 @@ func (e *Exporter) connect() {
 	e.link = &link{Client: otlptracegrpc.NewClient(
 		otlptracegrpc.WithEndpoint(e.endpoint), otlptracegrpc.WithInsecure(), // as upstream
 		otlptracegrpc.WithTimeout(sendTimeout), otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{}),
-		otlptracegrpc.WithDialOption(grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: sendTimeout})),
+		otlptracegrpc.WithDialOption(append(e.dialOptions,
+			grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: sendTimeout}),
+			// A collector that loses power does not close the connection, and TCP takes 15 minutes to give up.
+			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: probeAfter, Timeout: sendTimeout}),
+		)...),
 	)}
 	exporter, err := otlptrace.New(context.Background(), e.link) // does not wait for the collector
 	if err != nil {
