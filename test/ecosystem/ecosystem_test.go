@@ -35,6 +35,7 @@ const patience = 4 * time.Minute
 //	restart FLAG...            start the server again, with these flags
 //	private DIR...             give the box empty directories of its own at these paths
 //
+// "exec skiff ARGS..." runs Skiff on the box.
 // $ADDRESS is the box's address. "exec neighbour COMMAND..." runs a command on another host in its
 // network, which has the address $NEIGHBOUR. No host has the address $UNUSED.
 func TestEcosystem(t *testing.T) {
@@ -138,6 +139,9 @@ func (b *box) setup(e *testscript.Env) error {
 	e.Setenv("UNUSED", b.Addr.Next().String())
 	e.Setenv("GOARCH", runtime.GOARCH)
 	if err := b.install("neighbour", "nsenter --net=/run/netns/"+b.neighbour.Name); err != nil {
+		return err
+	}
+	if err := b.install("skiff", fmt.Sprintf("env SKIFF_CONFIG='%s' '%s'", b.ConfigFile, b.Binary)); err != nil {
 		return err
 	}
 	return b.install("kubectl", fmt.Sprintf("env SKIFF_CONFIG='%s' '%s' kubectl", b.ConfigFile, b.Binary))
