@@ -82,6 +82,7 @@ func TestTracing(t *testing.T) {
 			return nil
 		})
 	}
+	spans.checkSteps(t)
 }
 
 // spanCollector receives spans over OTLP.
@@ -91,7 +92,10 @@ type spanCollector struct {
 	spans map[string]collectedSpan
 }
 
-type collectedSpan struct{ service, name, parent string }
+type collectedSpan struct {
+	service, name, parent string
+	end                   uint64
+}
 
 func listenInside(t *testing.T, h *host.Host, address string) (l net.Listener) {
 	t.Helper()
@@ -122,7 +126,7 @@ func (c *spanCollector) Export(_ context.Context, req *collect.ExportTraceServic
 		}
 		for _, scope := range of.ScopeSpans {
 			for _, s := range scope.Spans {
-				c.spans[hex.EncodeToString(s.SpanId)] = collectedSpan{service, s.Name, hex.EncodeToString(s.ParentSpanId)}
+				c.spans[hex.EncodeToString(s.SpanId)] = collectedSpan{service, s.Name, hex.EncodeToString(s.ParentSpanId), s.EndTimeUnixNano}
 			}
 		}
 	}
@@ -142,6 +146,18 @@ func (c *spanCollector) paths() (all []string) {
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+// checkSteps fails the test if a step of a pod's start ends after the start.
+func (c *spanCollector) checkSteps(t *testing.T) {
+	t.Helper()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.spans {
+		if parent := c.spans[s.parent]; parent.name == "pod start" && s.end > parent.end {
+			t.Errorf("%q ends after %q", s.name, parent.name)
+		}
+	}
 }
 
 // startTracedWebhook registers a webhook that allows ConfigMaps. It returns the IDs of the traces that it has seen.

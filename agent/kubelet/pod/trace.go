@@ -16,13 +16,18 @@ const maxTracedSteps = 100
 type startTrace struct {
 	root  tracing.Span
 	steps int
+	// inStep is true if the latest operation has a span.
+	inStep bool
 }
 
 // traceStep begins the span of an operation, if it is part of a start that is sampled.
 func (w *worker) traceStep(ctx context.Context, op, containerName string) (context.Context, tracing.Span) {
 	t := &w.trace
+	if t.inStep = w.termination == nil && w.shutdown == nil; !t.inStep {
+		return ctx, tracing.Span{}
+	}
 	// A pod with a sandbox was started by an earlier process.
-	if t.steps++; t.steps == 1 && w.pod != nil && w.termination == nil && len(w.runtime.sandboxes) == 0 {
+	if t.steps++; t.steps == 1 && w.pod != nil && len(w.runtime.sandboxes) == 0 {
 		_, t.root = w.m.cfg.Tracer.Root(ctx, "pod start", w.seen)
 		t.root.Set("k8s.pod.uid", string(w.uid))
 		t.root.Set("k8s.pod.name", w.pod.Name)
@@ -44,11 +49,12 @@ func (w *worker) traceStep(ctx context.Context, op, containerName string) (conte
 	return ctx, span
 }
 
-// endTrace ends the trace if the start is over.
+// endTrace ends the trace if the start is over. It waits for a step in progress, because a span that outlasts its parent
+// looks like a wrong clock to a collector.
 func (w *worker) endTrace() {
 	var err error
 	switch t := &w.trace; {
-	case !t.root.IsOn():
+	case !t.root.IsOn(), t.inStep && w.op != nil:
 		return
 	case w.status.Phase == corev1.PodRunning || w.status.Phase == corev1.PodSucceeded:
 	case w.termination != nil || w.shutdown != nil:
