@@ -19,7 +19,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/kube-openapi/pkg/validation/spec"
 )
 
 // Object is an API object in memory. Its Go type is that of the resource's storage version,
@@ -128,9 +127,9 @@ type Version struct {
 	// Deprecated is the warning for clients of this version, for example "v1 Endpoints is
 	// deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice". It may be empty.
 	Deprecated string
-	// Schema returns the structural schema of unstructured objects, without the details of their
-	// metadata. It is called for writes, at most every few minutes. It is nil for built-in kinds.
-	Schema func() (*spec.Schema, error)
+	// Schema returns the structural schema of unstructured objects, as a JSONSchemaProps in protobuf, or nil if they can have
+	// any fields. It is called for writes, at most every few minutes. It is nil for built-in kinds.
+	Schema func() ([]byte, error)
 
 	// Resource, if not nil, has the rules for requests in this version: strategy, subresources,
 	// columns, fields and a Codec. Such requests keep objects in their own version, so ToHub is nil,

@@ -17,11 +17,11 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/kube-openapi/pkg/validation/spec"
 	"sigs.k8s.io/yaml"
 
 	"skiff/server/api/fieldmanager"
@@ -53,13 +53,12 @@ func versionOf(example runtime.Object, structural string) fieldmanager.Version {
 	t := reflect.TypeOf(example).Elem()
 	v := fieldmanager.Version{Kind: corev1.SchemeGroupVersion.WithKind(t.Name())}
 	v.New = func() runtime.Object { return reflect.New(t).Interface().(runtime.Object) }
-	v.Types = typeconverter.New(v.New, func() (*spec.Schema, error) {
-		s := &spec.Schema{}
-		js, err := yaml.YAMLToJSON([]byte(structural))
-		if err != nil {
+	v.Types = typeconverter.New(v.New, func() ([]byte, error) {
+		s := &apiextensionsv1.JSONSchemaProps{}
+		if err := yaml.Unmarshal([]byte(structural), s); err != nil {
 			return nil, err
 		}
-		return s, json.Unmarshal(js, s)
+		return s.Marshal()
 	})
 	return v
 }

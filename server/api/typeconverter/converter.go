@@ -10,7 +10,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/kube-openapi/pkg/validation/spec"
 	"sigs.k8s.io/structured-merge-diff/v6/schema"
 	"sigs.k8s.io/structured-merge-diff/v6/typed"
 
@@ -21,7 +20,7 @@ import (
 // kind of the objects that it converts. It is safe for concurrent use.
 type Converter struct {
 	newObject  func() runtime.Object
-	structural func() (*spec.Schema, error)
+	structural func() ([]byte, error)
 	// The type is in loaded, or in custom if that belongs to a set.
 	loaded atomic.Pointer[Type]
 	custom memory.Slot[sizedType]
@@ -33,8 +32,9 @@ type Converter struct {
 }
 
 // New returns the converter for the objects that newObject creates. If these are unstructured,
-// structural returns their schema; it may be nil. Neither is called before the first use.
-func New(newObject func() runtime.Object, structural func() (*spec.Schema, error)) *Converter {
+// structural returns their schema as a JSONSchemaProps in protobuf; it may be nil.
+// Neither is called before the first use.
+func New(newObject func() runtime.Object, structural func() ([]byte, error)) *Converter {
 	return &Converter{newObject: newObject, structural: structural}
 }
 

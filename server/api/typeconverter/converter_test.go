@@ -7,9 +7,9 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/kube-openapi/pkg/validation/spec"
 	"sigs.k8s.io/yaml"
 
 	"skiff/internal/host/memory"
@@ -20,15 +20,18 @@ import (
 func TestFields(t *testing.T) {
 	pods := typeconverter.New(registry.New[corev1.Pod](), nil)
 	anything := typeconverter.New(registry.New[unstructured.Unstructured](), nil)
-	custom := typeconverter.New(registry.New[unstructured.Unstructured](), func() (*spec.Schema, error) {
-		s := &spec.Schema{}
-		return s, yaml.Unmarshal([]byte(`
+	custom := typeconverter.New(registry.New[unstructured.Unstructured](), func() ([]byte, error) {
+		s := &apiextensionsv1.JSONSchemaProps{}
+		if err := yaml.Unmarshal([]byte(`
 type: object
 properties:
   metadata: {type: object}
   tags: {type: array, items: {type: string}, x-kubernetes-list-type: set}
   template: {type: object, x-kubernetes-embedded-resource: true, x-kubernetes-preserve-unknown-fields: true}
-`), s)
+`), s); err != nil {
+			return nil, err
+		}
+		return s.Marshal()
 	})
 	for _, c := range []struct {
 		converter    *typeconverter.Converter
@@ -70,7 +73,7 @@ func lastField(c *typeconverter.Converter, obj runtime.Object) string {
 func TestCustomTypesAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		loads := 0
-		c := typeconverter.New(registry.New[unstructured.Unstructured](), func() (*spec.Schema, error) { loads++; return nil, nil }).In(&memory.WorkingSet{})
+		c := typeconverter.New(registry.New[unstructured.Unstructured](), func() ([]byte, error) { loads++; return nil, nil }).In(&memory.WorkingSet{})
 		for _, pause := range []time.Duration{time.Second, time.Hour, time.Hour} {
 			if _, err := c.Type(); err != nil {
 				t.Fatal(err)

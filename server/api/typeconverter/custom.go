@@ -1,15 +1,16 @@
 package typeconverter
 
 import (
-	"fmt"
+	"errors"
 	"reflect"
 	"slices"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/kube-openapi/pkg/schemaconv"
-	"k8s.io/kube-openapi/pkg/validation/spec"
-	"k8s.io/utils/ptr"
+	kjson "sigs.k8s.io/json"
 	"sigs.k8s.io/structured-merge-diff/v6/schema"
+
+	"skiff/internal/kube/protofield"
 )
 
 // sizedType is the type of a custom resource.
@@ -43,69 +44,139 @@ func sizeOf(t *Type) (n int) {
 	return n
 }
 
-// ofSchema returns the type of a custom resource. Without a schema, all fields are allowed.
-func ofSchema(s *spec.Schema) (*Type, error) {
-	if s == nil {
-		s = &spec.Schema{SchemaProps: spec.SchemaProps{Type: []string{"object"}}}
+// Field numbers in k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1/generated.proto.
+const (
+	fieldType        = 5 // of JSONSchemaProps
+	fieldFormat      = 6
+	fieldDefault     = 8
+	fieldItems       = 24
+	fieldProperties  = 29
+	fieldAdditional  = 30
+	fieldPreserve    = 38
+	fieldEmbedded    = 39
+	fieldListMapKeys = 41
+	fieldListType    = 42
+	fieldMapType     = 43
+
+	fieldKey, fieldValue               = 1, 2 // of an entry of a map
+	fieldAllows, fieldAdditionalSchema = 1, 2 // of JSONSchemaPropsOrBool
+	fieldItemSchema                    = 1    // of JSONSchemaPropsOrArray
+	fieldRaw                           = 1    // of JSON
+)
+
+// node is what one level of a schema says about the structure of its values. The levels below it are still encoded: in
+// upstream's types, a large schema would take 30 MiB on its way to a Type.
+type node struct {
+	typ, format, listType, mapType string
+	keys                           []string
+	properties                     [][]byte
+	items, additional, defaultJSON []byte
+	preserve, embedded             bool
+}
+
+// nodeOf decodes the top of a JSONSchemaProps. preserve is set if a level above it preserves unknown fields.
+func nodeOf(encoded []byte, preserve bool) *node {
+	n := &node{preserve: preserve}
+	protofield.Each(encoded, func(number protowire.Number, body, whole []byte) {
+		switch number {
+		case fieldType:
+			n.typ = string(body)
+		case fieldFormat:
+			n.format = string(body)
+		case fieldDefault:
+			n.defaultJSON = protofield.First(body, fieldRaw)
+		case fieldItems:
+			n.items = protofield.First(body, fieldItemSchema)
+		case fieldProperties:
+			n.properties = append(n.properties, body)
+		case fieldAdditional:
+			n.additional = body
+		case fieldPreserve:
+			n.preserve = n.preserve || protofield.True(whole)
+		case fieldEmbedded:
+			n.embedded = protofield.True(whole)
+		case fieldListMapKeys:
+			n.keys = append(n.keys, string(body))
+		case fieldListType:
+			n.listType = string(body)
+		case fieldMapType:
+			n.mapType = string(body)
+		}
+	})
+	return n
+}
+
+// ofSchema returns the type of a custom resource, by the rules of kube-openapi's schemaconv. Without a schema, all fields
+// are allowed.
+func ofSchema(encoded []byte) (*Type, error) {
+	root := &node{typ: "object"}
+	if encoded != nil {
+		root = nodeOf(encoded, false)
 	}
-	const name = "resource"
-	converted, err := schemaconv.ToSchemaFromOpenAPI(map[string]*spec.Schema{name: s}, false)
-	if err != nil {
-		return nil, fmt.Errorf("convert schema: %w", err)
-	}
-	def, _ := converted.FindNamedType(name)
-	t := ofRef(schema.TypeRef{Inlined: def.Atom}, s)
-	if t == nil || t.Map == nil {
-		return nil, fmt.Errorf("convert schema: the root has type %v, not object", s.Type)
+	t := root.toType()
+	if t.Map == nil {
+		return nil, errors.New("the root of the schema is not an object")
 	}
 	t.Map.addMetadata()
 	return t, nil
 }
 
-// ofRef converts the result of schemaconv for s. A structural schema has no references, so the
-// only named types are those for values without a schema.
-func ofRef(ref schema.TypeRef, s *spec.Schema) *Type {
-	atom := ref.Inlined
+func (n *node) toType() *Type {
 	switch {
-	case ref.NamedType != nil && *ref.NamedType == untypedName:
-		return untyped
-	case ref.NamedType != nil:
-		return deduced
-	case atom == schema.Atom{}:
-		return nil
-	case atom.List == nil && atom.Map == nil && *atom.Scalar == schema.String:
+	case n.typ == "":
+		return &Type{Scalar: schema.Untyped, List: n.toList(), Map: n.toMap()}
+	case n.typ == "object":
+		return &Type{Map: n.toMap()}
+	case n.typ == "array":
+		return &Type{List: n.toList()}
+	case n.typ == "integer" || n.typ == "number":
+		return numberType
+	case n.typ == "boolean":
+		return booleanType
+	case n.typ == "string" && (n.format == "" || n.format == "byte"):
 		return stringType
 	}
-	t := &Type{}
-	t.Scalar = ptr.Deref(atom.Scalar, t.Scalar)
-	if l := atom.List; l != nil {
-		var items *spec.Schema
-		if s.Items != nil {
-			items = s.Items.Schema
-		}
-		t.List = &List{Elem: ofRef(l.ElementType, items), Atomic: l.ElementRelationship == schema.Atomic, Keys: slices.Sorted(slices.Values(l.Keys))}
-	}
-	if atom.Map != nil {
-		t.Map = ofMap(atom.Map, s)
-	}
-	return t
+	return &Type{Scalar: schema.Untyped}
 }
 
-func ofMap(in *schema.Map, s *spec.Schema) *Map {
-	var additional *spec.Schema
-	if s.AdditionalProperties != nil {
-		additional = s.AdditionalProperties.Schema
+func (n *node) toList() *List {
+	l := &List{Elem: untyped, Atomic: n.listType != "set" && n.listType != "map", Keys: slices.Sorted(slices.Values(n.keys))}
+	if n.items != nil {
+		l.Elem = nodeOf(n.items, n.preserve).toType()
 	}
-	m := &Map{Elem: ofRef(in.ElementType, additional), Atomic: in.ElementRelationship == schema.Atomic, Fields: make([]Field, len(in.Fields))}
-	for i, f := range in.Fields {
-		property := s.Properties[f.Name]
-		m.Fields[i] = Field{Name: f.Name, Type: ofRef(f.Type, &property), Default: f.Default}
+	return l
+}
+
+func (n *node) toMap() *Map {
+	m := &Map{Elem: n.otherKeys(), Atomic: n.mapType == "atomic", Fields: make([]Field, len(n.properties))}
+	for i, entry := range n.properties {
+		property := nodeOf(protofield.First(entry, fieldValue), n.preserve)
+		m.Fields[i] = Field{Name: string(protofield.First(entry, fieldKey)), Type: property.toType()}
+		if property.defaultJSON != nil {
+			_ = kjson.UnmarshalCaseSensitivePreserveInts(property.defaultJSON, &m.Fields[i].Default) // the definition was validated
+		}
 	}
-	m.sort()
-	if embedded, _ := s.Extensions.GetBool("x-kubernetes-embedded-resource"); embedded {
+	if m.sort(); n.embedded {
 		m.addMetadata()
 	}
 	return m
+}
+
+// otherKeys returns the type of the keys that are not properties, nil if there can be none.
+func (n *node) otherKeys() *Type {
+	if values := protofield.First(n.additional, fieldAdditionalSchema); values != nil {
+		return nodeOf(values, n.preserve).toType()
+	}
+	allowed := n.preserve || len(n.properties) == 0
+	protofield.Each(n.additional, func(number protowire.Number, _, whole []byte) {
+		if number == fieldAllows {
+			allowed = protofield.True(whole)
+		}
+	})
+	if allowed {
+		return deduced
+	}
+	return nil
 }
 
 // addMetadata sets the fields that every resource has.

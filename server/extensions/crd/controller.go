@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/rest"
 
+	"skiff/internal/kube/protofield"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/registry"
 	"skiff/store"
@@ -58,7 +59,7 @@ func (c *controller) updateStatus(ctx context.Context, d *definition, change fun
 		return nil
 	}
 	if !d.is(apiextensionsv1.NonStructuralSchema) {
-		item.Value = without(item.Value, fieldSpec, fieldVersions, fieldSchema)
+		item.Value = protofield.Without(item.Value, fieldSpec, fieldVersions, fieldSchema)
 	}
 	crd := &apiextensionsv1.CustomResourceDefinition{}
 	if err == nil {

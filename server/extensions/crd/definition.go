@@ -9,6 +9,8 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"skiff/internal/kube/protofield"
 )
 
 // definition is one revision of a CustomResourceDefinition, without its schemas and with little of
@@ -37,8 +39,8 @@ var seed = maphash.MakeSeed()
 // decodeDefinition decodes a stored value and does not keep it. It skips the schemas, which take
 // almost all of the time and memory.
 func decodeDefinition(value []byte, revision int64) (*definition, error) {
-	d := &definition{revision: revision, specHash: maphash.Bytes(seed, firstField(value, fieldSpec))}
-	if err := d.Unmarshal(without(value, fieldSpec, fieldVersions, fieldSchema)); err != nil {
+	d := &definition{revision: revision, specHash: maphash.Bytes(seed, protofield.First(value, fieldSpec))}
+	if err := d.Unmarshal(protofield.Without(value, fieldSpec, fieldVersions, fieldSchema)); err != nil {
 		return nil, err
 	}
 	d.isPolicy = metav1.HasLabel(d.ObjectMeta, policyLabel) || hasTargets(value, d.Spec.Names.Kind)
@@ -54,56 +56,12 @@ func decodeDefinition(value []byte, revision int64) (*definition, error) {
 
 // storedSchema returns the encoded schema of one version from a stored definition.
 func storedSchema(value []byte, version string) (schema []byte, found bool) {
-	eachField(firstField(value, fieldSpec), func(number protowire.Number, body, _ []byte) {
-		if number == fieldVersions && !found && string(firstField(body, fieldName)) == version {
-			schema, found = firstField(firstField(body, fieldSchema), fieldRoot), true
+	protofield.Each(protofield.First(value, fieldSpec), func(number protowire.Number, body, _ []byte) {
+		if number == fieldVersions && !found && string(protofield.First(body, fieldName)) == version {
+			schema, found = protofield.First(protofield.First(body, fieldSchema), fieldRoot), true
 		}
 	})
 	return schema, found
-}
-
-// eachField calls f with the number, the content if it has a length, and the whole encoding of each
-// field of a protobuf message. A malformed rest counts as one field.
-func eachField(message []byte, f func(number protowire.Number, body, whole []byte)) {
-	for len(message) > 0 {
-		number, typ, n := protowire.ConsumeField(message)
-		if n < 0 {
-			f(0, nil, message)
-			return
-		}
-		var body []byte
-		if typ == protowire.BytesType {
-			body, _ = protowire.ConsumeBytes(message[protowire.SizeTag(number):])
-		}
-		f(number, body, message[:n])
-		message = message[n:]
-	}
-}
-
-func firstField(message []byte, want protowire.Number) (content []byte) {
-	eachField(message, func(number protowire.Number, body, _ []byte) {
-		if number == want && content == nil {
-			content = body
-		}
-	})
-	return content
-}
-
-// without returns a copy of a message that lacks the fields at a path.
-func without(message []byte, path ...protowire.Number) (out []byte) {
-	eachField(message, func(number protowire.Number, body, whole []byte) {
-		switch {
-		case number != path[0]:
-			out = append(out, whole...)
-		case len(path) > 1:
-			out = appendField(out, number, without(body, path[1:]...))
-		}
-	})
-	return out
-}
-
-func appendField(dst []byte, number protowire.Number, content []byte) []byte {
-	return protowire.AppendBytes(protowire.AppendTag(dst, number, protowire.BytesType), content)
 }
 
 // resource returns the defined resource. Its name is that of the definition, so no other

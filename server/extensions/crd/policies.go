@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"skiff/internal/kube/protofield"
 )
 
 // policyLabel marks the definitions of policies that attach to objects of Gateway API (GEP-713). Many lack it.
@@ -32,12 +34,12 @@ const (
 // hasTargets reports whether the objects of a stored definition can name others in the way of a policy. If the schema
 // does not say what their spec has, the kind decides.
 func hasTargets(value []byte, kind string) (found bool) {
-	eachField(firstField(value, fieldSpec), func(number protowire.Number, version, _ []byte) {
+	protofield.Each(protofield.First(value, fieldSpec), func(number protowire.Number, version, _ []byte) {
 		if number != fieldVersions {
 			return
 		}
 		described := false
-		eachProperty(firstField(firstField(version, fieldSchema), fieldRoot), func(name string, spec []byte) {
+		eachProperty(protofield.First(protofield.First(version, fieldSchema), fieldRoot), func(name string, spec []byte) {
 			if name == "spec" {
 				eachProperty(spec, func(name string, _ []byte) {
 					described, found = true, found || slices.Contains([]string{"targetRef", "targetRefs", "targetSelectors"}, name)
@@ -50,9 +52,9 @@ func hasTargets(value []byte, kind string) (found bool) {
 }
 
 func eachProperty(schema []byte, f func(name string, schema []byte)) {
-	eachField(schema, func(number protowire.Number, entry, _ []byte) {
+	protofield.Each(schema, func(number protowire.Number, entry, _ []byte) {
 		if number == fieldProperties {
-			f(string(firstField(entry, fieldKey)), firstField(entry, fieldValue))
+			f(string(protofield.First(entry, fieldKey)), protofield.First(entry, fieldValue))
 		}
 	})
 }

@@ -85,7 +85,7 @@ func (r *resource) row(terminating bool) *registry.Resource {
 		v := r.versions[r.Group+"/"+r.spec.Versions[i].Name]
 		common.Versions[i] = registry.Version{
 			Name: v.Name, New: newObject, Unserved: !v.Served, Deprecated: v.deprecation(successor),
-			FromHub: shallowCopy, Convert: v.fromAnyVersion, Prune: v.pruneRequest, Schema: v.openAPISchema, Resource: v.row(common),
+			FromHub: shallowCopy, Convert: v.fromAnyVersion, Prune: v.pruneRequest, Schema: v.structuralSchema, Resource: v.row(common),
 		}
 	}
 	return common.In(r.storage.Name)

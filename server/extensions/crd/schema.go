@@ -18,7 +18,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/kube-openapi/pkg/validation/spec"
 
 	"skiff/internal/host/memory"
 	"skiff/server/registry"
@@ -92,19 +91,12 @@ func (c *compiled) covers(objects []map[string]any) bool {
 	return !slices.ContainsFunc(objects, func(obj map[string]any) bool { return !c.subset.covers(obj) })
 }
 
-// openAPISchema implements registry.Version.Schema.
-func (v *version) openAPISchema() (*spec.Schema, error) {
-	stored, err := v.readSchema()
-	if err != nil || v.resource.spec.PreserveUnknownFields {
-		return nil, err
+// structuralSchema implements registry.Version.Schema.
+func (v *version) structuralSchema() ([]byte, error) {
+	if v.resource.spec.PreserveUnknownFields {
+		return nil, nil
 	}
-	defer memory.Spike()()
-	stored, _ = new(extraction).extract(stored, need{whole: true})
-	_, structural, err := decodeSchema(stored)
-	if err != nil {
-		return nil, v.unusable(err)
-	}
-	return structural.ToKubeOpenAPI(), nil
+	return v.readSchema()
 }
 
 // readSchema reads the version's encoded schema from the store. If the definition has changed since the

@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"k8s.io/apiserver/pkg/cel"
+
+	"skiff/internal/kube/protofield"
 )
 
 // subset says which part of a schema is compiled. Large schemas describe several pod templates with ten thousand fields,
@@ -87,7 +89,7 @@ func (e *extraction) extract(schema []byte, n need) ([]byte, *subset) {
 	if before == nil {
 		before = &subset{}
 	}
-	eachField(schema, func(number protowire.Number, body, whole []byte) {
+	protofield.Each(schema, func(number protowire.Number, body, whole []byte) {
 		switch number {
 		case fieldDescription:
 		case fieldItems:
@@ -129,17 +131,17 @@ func (s *subset) simplified() *subset {
 // inspect adds what a schema itself needs.
 func (e *extraction) inspect(schema []byte, n need) need {
 	n.named = slices.Clip(n.named)
-	eachField(schema, func(number protowire.Number, body, whole []byte) {
+	protofield.Each(schema, func(number protowire.Number, body, whole []byte) {
 		switch number {
 		case fieldDefault:
 			var value any
-			n.whole = n.whole || json.Unmarshal(firstField(body, fieldRaw), &value) != nil
+			n.whole = n.whole || json.Unmarshal(protofield.First(body, fieldRaw), &value) != nil
 			n.values = append(slices.Clip(n.values), value)
 		case fieldEmbedded:
-			n.resource = n.resource || whole[len(whole)-1] != 0
+			n.resource = n.resource || protofield.True(whole)
 		case fieldRules:
 			e.rules++
-			n.named = append(n.named, without(body, fieldMessage))
+			n.named = append(n.named, protofield.Without(body, fieldMessage))
 		case fieldListMapKeys, fieldAllOf: // which can have rules
 			n.named = append(n.named, body)
 		}
@@ -154,7 +156,7 @@ func (n need) below(before *subset, compiled bool, values []any) need {
 
 // property returns the name in an entry of the properties, and whether and how it is needed.
 func (n need) property(entry []byte, before *subset) (name string, below need, ok bool) {
-	name = string(firstField(entry, fieldKey))
+	name = string(protofield.First(entry, fieldKey))
 	var values []any
 	for _, value := range n.values {
 		fields, _ := value.(map[string]any)
@@ -165,7 +167,7 @@ func (n need) property(entry []byte, before *subset) (name string, below need, o
 	part, kept := before.kept[name]
 	below = n.below(part, kept, values)
 	below.whole = below.whole || n.resource && (name == "apiVersion" || name == "kind" || name == "metadata")
-	return name, below, below.whole || kept || values != nil || n.names(name) || firstField(firstField(entry, fieldValue), fieldDefault) != nil
+	return name, below, below.whole || kept || values != nil || n.names(name) || protofield.First(protofield.First(entry, fieldValue), fieldDefault) != nil
 }
 
 // names reports whether a rule may refer to a property. Too many are harmless.
@@ -183,18 +185,18 @@ func (e *extraction) appendProperty(dst []byte, s *subset, entry []byte, n need)
 	if s.kept == nil {
 		s.kept = map[string]*subset{}
 	}
-	dst, s.kept[string(firstField(entry, fieldKey))] = e.appendWrapped(dst, fieldProperties, entry, fieldValue, n)
+	dst, s.kept[string(protofield.First(entry, fieldKey))] = e.appendWrapped(dst, fieldProperties, entry, fieldValue, n)
 	return dst
 }
 
 // appendWrapped appends a field whose message has a schema in the field inner.
 func (e *extraction) appendWrapped(dst []byte, number protowire.Number, message []byte, inner protowire.Number, n need) (_ []byte, s *subset) {
-	out := without(message, inner)
-	if schema := firstField(message, inner); schema != nil {
+	out := protofield.Without(message, inner)
+	if schema := protofield.First(message, inner); schema != nil {
 		schema, s = e.extract(schema, n)
-		out = appendField(out, inner, schema)
+		out = protofield.Append(out, inner, schema)
 	}
-	return appendField(dst, number, out), s
+	return protofield.Append(dst, number, out), s
 }
 
 func itemsOf(lists []any) (all []any) {
