@@ -124,7 +124,7 @@ func (v *version) unusable(err error) error {
 }
 
 func compileSchema(stored []byte, n need) (*compiled, error) {
-	c := &compiled{}
+	c, ruled := &compiled{}, hasRules(stored)
 	stored, c.subset = c.extract(stored, n)
 	internal, structural, err := decodeSchema(stored)
 	if err != nil {
@@ -138,7 +138,7 @@ func compileSchema(stored []byte, n need) (*compiled, error) {
 	c.outline.omit(c.subset)
 	c.validators = sync.OnceValues(func() (*validators, error) {
 		c.validates.Store(true)
-		return newValidators(internal, c.structural)
+		return newValidators(internal, c.structural, ruled)
 	})
 	return c, nil
 }

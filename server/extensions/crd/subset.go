@@ -175,10 +175,27 @@ func (n need) names(property string) bool {
 	if len(n.named) == 0 {
 		return false
 	}
-	escaped, ok := cel.Escape(property)
-	return slices.ContainsFunc(n.named, func(text []byte) bool {
-		return bytes.Contains(text, []byte(property)) || ok && bytes.Contains(text, []byte(escaped))
+	escaped, ok := cel.Escape(property) // a fieldPath can have other names too, with escapes of its own
+	return !ok || slices.ContainsFunc(n.named, func(text []byte) bool {
+		return bytes.Contains(text, []byte(property)) || bytes.Contains(text, []byte(escaped))
 	})
+}
+
+// hasRules reports whether any part of an encoded JSONSchemaProps has a validation rule.
+func hasRules(schema []byte) (found bool) {
+	protofield.Each(schema, func(number protowire.Number, body, _ []byte) {
+		switch number {
+		case fieldRules:
+			found = true
+		case fieldItems:
+			found = found || hasRules(protofield.First(body, fieldItemSchema))
+		case fieldAdditional:
+			found = found || hasRules(protofield.First(body, fieldAdditionalSchema))
+		case fieldProperties:
+			found = found || hasRules(protofield.First(body, fieldValue))
+		}
+	})
+	return found
 }
 
 func (e *extraction) appendProperty(dst []byte, s *subset, entry []byte, n need) []byte {

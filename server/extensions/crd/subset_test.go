@@ -1,9 +1,11 @@
 package crd
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -12,13 +14,14 @@ import (
 	"testing"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
-	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting"
-	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/listtype"
-	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/objectmeta"
-	"k8s.io/apiextensions-apiserver/pkg/apiserver/validation"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	celconfig "k8s.io/apiserver/pkg/apis/cel"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	"sigs.k8s.io/yaml"
+
+	"skiff/internal/host/memory"
+	"skiff/store"
 )
 
 // everyFeature has each way in which a field can matter although an object does not have it.
@@ -28,9 +31,11 @@ spec: {type: object, required: [size], oneOf: [{required: [ports]}, {required: [
   allOf: [{x-kubernetes-validations: [{rule: "!has(self.open)"}]}],
   x-kubernetes-validations: [
     {rule: "!has(self.with__dash__dash) || self.?deep.?er.?est.orValue('') != 'a'", messageExpression: "'in ' + self.?namespace.orValue('none')"},
-    {rule: "self == oldSelf"}, {rule: "!has(self.ports)", fieldPath: .pointed}],
+    {rule: "self == oldSelf"}, {rule: "!has(self.ports)", fieldPath: .pointed}, {rule: "!has(self.byName)", fieldPath: "['it\\'s']"}],
   properties: {
-    size: {type: integer, minimum: 1}, with-dash: {type: boolean}, namespace: {type: string}, pointed: {type: string},
+    size: {type: integer, minimum: 1}, with-dash: {type: boolean}, namespace: {type: string}, pointed: {type: string}, "it's": {type: string},
+    choice: {type: object, not: {required: [a, b]}, anyOf: [{properties: {a: {enum: [b]}}}, {required: [c]}],
+      properties: {a: {type: string}, b: {type: string}, c: {type: string}}},
     deep: {type: object, properties: {er: {type: object, properties: {est: {type: string}, unused: {type: string}}}}},
     ports: {type: array, x-kubernetes-list-type: map, x-kubernetes-list-map-keys: [port, protocol], items: {type: object, required: [port],
       properties: {port: {type: integer}, protocol: {type: string, default: TCP}, name: {type: string, enum: [a]}}}},
@@ -40,111 +45,177 @@ spec: {type: object, required: [size], oneOf: [{required: [ports]}, {required: [
       closed: {type: object, properties: {a: {type: string}}}, shut: {type: object, properties: {a: {type: string}}}}},
     template: {type: object, x-kubernetes-embedded-resource: true, properties: {spec: {type: object, properties: {a: {type: string}}}}}}}}}`
 
-// valueFor returns a value with a few of a schema's fields. Some are not valid.
-func valueFor(r *rand.Rand, s *apiextensionsv1.JSONSchemaProps) any {
-	switch {
-	case r.IntN(20) == 0:
-		return randomValue(r, 2)
-	case s.Items != nil:
-		return []any{valueFor(r, s.Items.Schema), valueFor(r, s.Items.Schema)}
-	case s.AdditionalProperties != nil && s.AdditionalProperties.Schema != nil:
-		return map[string]any{"a": valueFor(r, s.AdditionalProperties.Schema)}
-	case s.Type == "object":
-		obj := map[string]any{}
-		for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
-			if property := s.Properties[name]; r.IntN(len(s.Properties)+3) < 2 || name == "spec" {
-				obj[name] = valueFor(r, &property)
-			}
-		}
-		return obj
-	}
-	return map[string]any{"string": "a", "integer": r.Int64N(2), "boolean": true}[s.Type]
+// rareRules has rules only where most objects have no value.
+const rareRules = `{type: object, properties: {spec: {type: object, properties: {a: {type: string}, b: {type: integer}, c: {type: boolean},
+list: {type: array, items: {type: object, additionalProperties: {type: string, x-kubernetes-validations: [{rule: "self != 'a'"}]}}}}}}}`
+
+// generator makes values with a few of a schema's fields.
+type generator struct {
+	*rand.Rand
+	// faults makes some of them invalid, which mostly keeps rules from being evaluated.
+	faults bool
 }
 
-// outcome returns all that a compiled schema does with an update.
-func outcome(t *testing.T, c *compiled, obj, old map[string]any) string {
-	obj = runtime.DeepCopyJSON(obj)
-	results, err := c.prune(obj, pruneOptions{report: true})
-	defaulting.Default(obj, c.structural)
-	check, invalid := c.validators()
-	if invalid != nil {
-		t.Fatal(invalid)
-	}
-	errs := slices.Concat(validation.ValidateCustomResource(nil, obj, check.object),
-		objectmeta.Validate(t.Context(), nil, obj, c.structural, false), listtype.ValidateListSetsAndMaps(nil, c.structural, obj))
-	if check.rules != nil {
-		more, _ := check.rules.Validate(t.Context(), nil, c.structural, obj, old, celconfig.RuntimeCELCostBudget)
-		errs = append(errs, more...)
-	}
-	for _, e := range errs {
-		if results = append(results, e.Field+" "+string(e.Type)); strings.Contains(e.Detail, "compil") || strings.HasPrefix(e.Detail, "in ") {
-			results = append(results, e.Detail) // others depend on the order of maps
+// value returns a new value, or one that has parts of old.
+func (g generator) value(s *apiextensionsv1.JSONSchemaProps, old any) (value any) {
+	switch {
+	case old != nil && g.IntN(4) == 0:
+		return runtime.DeepCopyJSONValue(old)
+	case g.faults && g.IntN(20) == 0:
+		return randomValue(g.Rand, 2)
+	case len(s.Enum) > 0:
+		_ = utiljson.Unmarshal(s.Enum[g.IntN(len(s.Enum))].Raw, &value) // it is valid
+		return value
+	case s.Items != nil:
+		before, _ := old.([]any)
+		list := make([]any, 1+g.IntN(4)/3)
+		for i := range list {
+			list[i] = g.value(s.Items.Schema, append(slices.Clip(before), nil, nil)[i])
 		}
+		return list
+	case s.Type == "object":
+		before, _ := old.(map[string]any)
+		return g.object(s, before)
+	case s.Type == "string":
+		return []string{"a", "b"}[g.IntN(2)]
+	case s.Type == "boolean":
+		return g.IntN(2) == 0
+	}
+	return g.Int64N(3)
+}
+
+func (g generator) object(s *apiextensionsv1.JSONSchemaProps, old map[string]any) map[string]any {
+	obj := map[string]any{}
+	if s.AdditionalProperties != nil && s.AdditionalProperties.Schema != nil {
+		obj["a"] = g.value(s.AdditionalProperties.Schema, old["a"])
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
+		likely := old[name] != nil || name == "spec" || slices.Contains(s.Required, name)
+		if property := s.Properties[name]; likely && (!g.faults || g.IntN(10) > 0) || g.IntN(len(s.Properties)+3) < 2 {
+			obj[name] = g.value(&property, old[name])
+		}
+	}
+	return obj
+}
+
+// outcome returns all that a version does with a stored object and an update of it. version is called for each step.
+func outcome(ctx context.Context, version func() *version, sent, stored map[string]any) (results []string) {
+	note := func(step string, values ...any) {
+		js, _ := json.Marshal(values)
+		results = append(results, step+" "+string(js))
+	}
+	noteErrors := func(step string, errs field.ErrorList) {
+		for _, e := range errs {
+			results = append(results, step+" "+e.Error())
+		}
+	}
+	value, _ := json.Marshal(stored)
+	decoded, err := version().Decode(value)
+	note("read", decoded, err != nil)
+	if js, copied := version().AppendJSON(nil, value, 1); copied {
+		want, _ := json.Marshal(decoded)
+		if got := strings.Replace(string(js), `"resourceVersion":"1",`, "", 1); got != string(want) {
+			note("wrongly copied", got)
+		}
+	}
+	obj, old := &unstructured.Unstructured{Object: runtime.DeepCopyJSON(sent)}, &unstructured.Unstructured{Object: decoded}
+	unknown, invalid := version().pruneRequest(obj)
+	if note("prune", unknown, invalid != nil); err == nil && invalid == nil {
+		version().setDefaults(obj)
+		note("default", obj.Object)
+		noteErrors("create", version().validate(ctx, obj))
+		noteErrors("update", version().validateUpdate(ctx, obj, old))
+		noteErrors("status", version().validateStatus(ctx, obj, old))
 	}
 	slices.Sort(results)
-	js, _ := json.Marshal(obj)
-	return fmt.Sprint(string(js), results, err != nil)
+	return results
 }
 
-func compareSubsets(t *testing.T, schema *apiextensionsv1.JSONSchemaProps, rounds int) {
-	stored, err := schema.Marshal()
-	compile := func(n need) (c *compiled) {
-		if n.resource = true; err == nil {
-			c, err = compileSchema(stored, n)
-		}
+// compareSubsets compares the subsets of each version of a definition with its whole schema.
+func compareSubsets(t *testing.T, s *server, crd *apiextensionsv1.CustomResourceDefinition, rounds int) {
+	check := func(err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return c
 	}
-	r, whole := rand.New(rand.NewPCG(1, 2)), compile(need{whole: true})
-	object := func() map[string]any {
-		obj := map[string]any{}
-		fields, _ := valueFor(r, schema).(map[string]any)
-		maps.Copy(obj, fields)
-		obj["apiVersion"], obj["kind"], obj["metadata"] = "a/v1", "A", map[string]any{"name": "a"}
-		return obj
+	crd.Status.AcceptedNames = crd.Spec.Names
+	value, err := crd.Marshal()
+	check(err)
+	_, err = s.store.Txn(t.Context(), store.Op{Key: prefix + crd.Name, Value: value, Expect: store.AnyRevision})
+	check(err)
+	d, err := decodeDefinition(value, 1)
+	check(err)
+	for _, v := range crd.Spec.Versions {
+		fresh := func() *version { return newResource(s.manager, d).versions[crd.Spec.Group+"/"+v.Name] }
+		whole, growing, r := fresh(), fresh(), rand.New(rand.NewPCG(1, 2))
+		stored, _ := storedSchema(value, v.Name)
+		all, err := compileSchema(stored, need{whole: true})
+		check(err)
+		whole.compiled.Store(&memory.WorkingSet{Limit: math.MaxInt}, all)
+		for round := range rounds {
+			g := generator{r, round%2 == 1}
+			old := g.object(v.Schema.OpenAPIV3Schema, nil)
+			obj := g.object(v.Schema.OpenAPIV3Schema, old)
+			for _, o := range []map[string]any{obj, old} {
+				o["apiVersion"], o["kind"], o["metadata"] = whole.apiVersion, whole.kind.Kind, map[string]any{"name": "a", "uid": "1"}
+			}
+			subset := fresh // as if it were dropped after each step
+			if round%3 > 0 {
+				subset = func() *version { return growing }
+			} else {
+				growing = fresh()
+			}
+			// Some of upstream's errors depend on the order of maps.
+			got := outcome(t.Context(), subset, obj, old)
+			if lacking, extra := differences(got, func() []string { return outcome(t.Context(), func() *version { return whole }, obj, old) }); lacking != nil || extra != nil {
+				t.Fatalf("%s: the update of %v to %v lacks\n%q\nand has\n%q", v.Name, old, obj, lacking, extra)
+			}
+		}
 	}
-	for range rounds {
-		obj, old := object(), object()
-		first := compile(need{values: []any{old}})
-		if js, _ := json.Marshal(obj); first.outline.unchanged(js, true) && !whole.outline.unchanged(js, true) {
-			t.Fatalf("%s is copied because of the fields that are left out", js)
-		}
-		c := first
-		if !c.subset.covers(obj) {
-			c = compile(need{values: []any{obj}, before: first.subset})
-		}
-		if !c.covers([]map[string]any{obj, old}) {
-			t.Fatalf("the subset for %v and %v does not cover them", obj, old)
-		}
-		if got, want := outcome(t, c, obj, old), outcome(t, whole, obj, old); got != want {
-			t.Fatalf("the update of %v to %v results in\n%s, with the whole schema in\n%s", old, obj, got, want)
-		}
+}
+
+// differences returns the results that want always has and got lacks, and those that only got has.
+func differences(got []string, want func() []string) (lacking, extra []string) {
+	drop := func(list []string, f func(string) bool) []string {
+		return append([]string(nil), slices.DeleteFunc(list, f)...)
 	}
+	next := want()
+	lacking, extra = drop(slices.Clone(next), func(r string) bool { return slices.Contains(got, r) }), slices.Clone(got)
+	for range 100 {
+		lacking = drop(lacking, func(r string) bool { return !slices.Contains(next, r) })
+		if extra = drop(extra, func(r string) bool { return slices.Contains(next, r) }); lacking == nil && extra == nil {
+			break
+		}
+		next = want()
+	}
+	return lacking, extra
 }
 
 // TestSubsets compares subsets with whole schemas. SKIFF_DEFINITIONS can name a directory with further definitions in JSON.
 func TestSubsets(t *testing.T) {
-	var schema apiextensionsv1.JSONSchemaProps
-	if err := yaml.Unmarshal([]byte(everyFeature), &schema); err != nil {
-		t.Fatal(err)
-	}
-	compareSubsets(t, &schema, 300)
-	dir := os.Getenv("SKIFF_DEFINITIONS")
-	if dir == "" {
-		return
-	}
-	files, _ := filepath.Glob(dir + "/*.json") // the pattern is valid
-	for _, file := range files {
-		t.Run(filepath.Base(file), func(t *testing.T) {
+	s := newServer(t)
+	run := func(name string, manifest []byte, rounds int) {
+		t.Run(name, func(t *testing.T) {
 			var d apiextensionsv1.CustomResourceDefinition
-			js, err := os.ReadFile(file)
-			if err != nil || json.Unmarshal(js, &d) != nil {
-				t.Fatal("cannot read it", err)
+			if err := yaml.Unmarshal(manifest, &d); err != nil {
+				t.Fatal(err)
 			}
-			compareSubsets(t, d.Spec.Versions[0].Schema.OpenAPIV3Schema, 4)
+			compareSubsets(t, s, &d, rounds)
 		})
+	}
+	for name, schema := range map[string]string{"every feature": everyFeature, "rare rules": rareRules} {
+		run(name, fmt.Appendf(nil, `{metadata: {name: widgets.example.com}, spec: {group: example.com, names: {plural: widgets, kind: Widget},
+versions: [{name: v1, storage: true, schema: {openAPIV3Schema: %s}}]}}`, schema), 150)
+	}
+	if dir := os.Getenv("SKIFF_DEFINITIONS"); dir != "" {
+		files, _ := filepath.Glob(dir + "/*.json") // the pattern is valid
+		for _, file := range files {
+			manifest, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			run(filepath.Base(file), manifest, 12)
+		}
 	}
 }
 

@@ -23,16 +23,17 @@ type validators struct {
 	structural *structuralschema.Structural
 	// object and status check the OpenAPI schema. status is nil if the schema has no status.
 	object, status validation.SchemaValidator
-	// rules is nil if the schema has no validation rules.
+	// rules is nil if the subset has no validation rules. ruled is set if the whole schema has some.
 	rules *cel.Validator
+	ruled bool
 }
 
-func newValidators(props *apiextensions.JSONSchemaProps, structural *structuralschema.Structural) (*validators, error) {
+func newValidators(props *apiextensions.JSONSchemaProps, structural *structuralschema.Structural, ruled bool) (*validators, error) {
 	object, whole, err := validation.NewSchemaValidator(props)
 	if err != nil {
 		return nil, err
 	}
-	v := &validators{structural: structural, object: object, rules: cel.NewValidator(structural, true, celconfig.PerCallLimit)}
+	v := &validators{structural: structural, object: object, rules: cel.NewValidator(structural, true, celconfig.PerCallLimit), ruled: ruled}
 	if status, ok := whole.Properties["status"]; ok {
 		v.status = validation.NewSchemaValidatorFromOpenAPI(&status)
 	}
@@ -119,11 +120,11 @@ func (c *validators) newDuplicates(obj, old map[string]any) field.ErrorList {
 
 // withRules appends the errors of the validation rules. old is nil on create.
 func (c *validators) withRules(ctx context.Context, errs field.ErrorList, obj, old any, opts ...cel.Option) field.ErrorList {
+	if c.ruled && slices.ContainsFunc(errs, blocksRules) {
+		return append(errs, field.Invalid(nil, nil, "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation"))
+	}
 	if c.rules == nil {
 		return errs
-	}
-	if slices.ContainsFunc(errs, blocksRules) {
-		return append(errs, field.Invalid(nil, nil, "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation"))
 	}
 	more, _ := c.rules.Validate(ctx, nil, c.structural, obj, old, celconfig.RuntimeCELCostBudget, opts...)
 	return append(errs, more...)
