@@ -181,6 +181,7 @@ func (l *Log) rotate(size int64) error {
 		}
 	}
 	l.spares = l.spares[1:]
+	next.buf, old.buf = old.buf, nil // only the active journal needs one
 	if !old.empty() {
 		l.journals = append(l.journals, next)
 		return nil
