@@ -2,11 +2,12 @@ package openapi
 
 import (
 	"bytes"
-	"compress/gzip"
 	"context"
 	"io"
 	"sync"
 	"time"
+
+	"github.com/klauspost/compress/gzip"
 
 	"skiff/internal/host/memory"
 )
@@ -100,7 +101,7 @@ func (c *cache) put(name string, e *entry) {
 // compress returns what write writes, compressed with gzip. Writes to its writer do not fail.
 func compress(write func(io.Writer) error) ([]byte, error) {
 	var out bytes.Buffer
-	zw, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed) // the level is valid
+	zw := gzip.NewWriter(&out)
 	if err := write(zw); err != nil {
 		return nil, err
 	}
