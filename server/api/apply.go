@@ -23,9 +23,28 @@ import (
 
 // configuration is the body of a server-side apply.
 type configuration struct {
+	json []byte
+	// object is the decoded json, until it is used.
 	object *unstructured.Unstructured
 	// duplicates is the error of strict decoding. Unknown fields are always errors.
 	duplicates error
+}
+
+func (c *configuration) decode(strict fieldValidation) (faults []error, err error) {
+	c.object = &unstructured.Unstructured{}
+	faults, err = unmarshal(c.json, c.object, strict)
+	wholeNumbers(c.object.Object)
+	return faults, err
+}
+
+// take returns the object without keeping it: it takes several times the length of the JSON, and the write only needs it
+// again if another one comes first.
+func (c *configuration) take() (obj *unstructured.Unstructured) {
+	if c.object == nil {
+		_, _ = c.decode(metav1.FieldValidationIgnore) // it has worked before
+	}
+	obj, c.object = c.object, nil
+	return obj
 }
 
 // decodeConfiguration decodes the body of a server-side apply. That is YAML, but nearly all clients
@@ -63,8 +82,8 @@ func (p *patcher) decodeConfiguration() error {
 	if err := checkQuantities(js, p.new); err != nil {
 		return fmt.Errorf("error decoding patch: %w", err)
 	}
-	config := &configuration{object: &unstructured.Unstructured{}}
-	faults, err := unmarshal(js, config.object, p.strict)
+	config := &configuration{json: js}
+	faults, err := config.decode(p.strict)
 	if err != nil {
 		return fmt.Errorf("error decoding patch: error unmarshaling JSON: while decoding JSON: %w", err)
 	}
@@ -73,7 +92,6 @@ func (p *patcher) decodeConfiguration() error {
 			config.duplicates = fmt.Errorf("error converting YAML to JSON: %w", err)
 		}
 	}
-	wholeNumbers(config.object.Object)
 	p.config = config
 	return nil
 }
@@ -101,7 +119,7 @@ func wholeNumbers(value any) any {
 // merge applies the configuration to an object of the request's version, or to nil if there is
 // none.
 func (p *patcher) merge(live runtime.Object) (runtime.Object, error) {
-	out, err := p.c.fieldManager().Apply(live, p.config.object, p.opts.FieldManager, ptr.Deref(p.opts.Force, false))
+	out, err := p.c.fieldManager().Apply(live, p.config.take(), p.opts.FieldManager, ptr.Deref(p.opts.Force, false))
 	switch {
 	case err != nil || p.config.duplicates == nil:
 		return out, err

@@ -72,6 +72,25 @@ func TestApplyNeedsPermissionToCreate(t *testing.T) {
 	}
 }
 
+// TestApplyAfterAnotherWrite makes an apply start again, for which it has to decode its configuration anew.
+func TestApplyAfterAnotherWrite(t *testing.T) {
+	var f *fixture
+	interfere := false
+	f = newFixture(t, func(c *api.Config) {
+		c.Admission = []admission.Plugin{mutator(func(*corev1.ConfigMap) {
+			if interfere {
+				interfere = false
+				written(t, write(t, f.server, http.MethodPut, configMapsPath+"/a", configuration(`{"b":"2"}`)))
+			}
+		})}
+	})
+	written(t, write(t, f.server, http.MethodPost, configMapsPath, configuration(`{}`)))
+	interfere = true
+	if got := written(t, write(t, f.server, http.MethodPatch, configMapsPath+"/a", configuration(`{"a":"1"}`))).Data; got["a"] != "1" || got["b"] != "2" {
+		t.Errorf("got %v, want the data of both writes", got)
+	}
+}
+
 func TestAdmissionCannotBreakManagedFields(t *testing.T) {
 	f := newFixture(t, func(c *api.Config) {
 		c.Admission = admission.Chain{mutator(func(c *corev1.ConfigMap) {

@@ -48,9 +48,12 @@ func (c *call) weigh(n, limit int64) error {
 
 // reserveWeight reserves the memory to work on an object. Even a tiny patch needs that.
 func (c *call) reserveWeight(n int64) error {
-	switch heavy := c.endpoint != nil && c.endpoint.res.Heavy; {
-	case heavy && n > spikeWeight:
+	heavy := c.endpoint != nil && c.endpoint.res.Heavy
+	if heavy { // the small ones too, or their garbage would double what the large ones have left in the store's history
 		c.spike()
+	}
+	switch {
+	case heavy && n > spikeWeight:
 		if err := c.awaitTurn(c.s.spikeTurn); err != nil || !c.remote {
 			return err
 		}

@@ -134,6 +134,13 @@ func TestMemoryOfDefinitions(t *testing.T) {
 				`{"apiVersion":"g%d.example.com/v1","kind":"Thing%d","metadata":{"name":"a"},"spec":{"part0":{"field0":"a"}}}`, 2*i/10, 2*i))
 		})
 	})
+	peakDuring(t, h, "applying the large definitions again", func() error {
+		return inParallel(manyKinds/20+1, func(i int) error {
+			d := generatedDefinition(20 * i)
+			d.Labels = map[string]string{"version": "2"}
+			return applyJSON(t, client, allDefinitions+"/"+d.Name, sure(json.Marshal(d)))
+		})
+	})
 	h.Stop()
 	h.Start()
 	client = clientOf(t, h)

@@ -224,7 +224,9 @@ func (m Manager) apply(live runtime.Object, config *unstructured.Unstructured, m
 	if b.unusual || len(b.combine(own.fields, applied, without)) > 0 || m.Filter.Only != nil {
 		return nil
 	}
-	if own.setFields(applied); !equal(before, after) {
+	if own.setFields(applied); equal(before, after) {
+		before = after // frees its atomic values, such as the schemas of a definition, before live is copied
+	} else {
 		own.Time = now()
 	}
 	obj, err := m.changedObject(t, live, before, after)

@@ -214,7 +214,7 @@ versions: [{name: v1, storage: true, schema: {openAPIV3Schema: %s}}]}}`, schema)
 			if err != nil {
 				t.Fatal(err)
 			}
-			run(filepath.Base(file), manifest, 12)
+			run(filepath.Base(file), manifest, 30)
 		}
 	}
 }

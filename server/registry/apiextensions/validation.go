@@ -73,11 +73,18 @@ func validateDefinitionUpdate(ctx context.Context, d, old *definition) (errs fie
 	if errs != nil {
 		return errs
 	}
-	before, errs := internal(old)
-	if errs != nil {
-		return errs
+	validateAfter := func(old *definition) field.ErrorList {
+		before, errs := internal(old)
+		if errs != nil {
+			return errs
+		}
+		return validation.ValidateCustomResourceDefinitionUpdate(ctx, in, before)
 	}
-	return validation.ValidateCustomResourceDefinitionUpdate(ctx, in, before)
+	// The old schemas only excuse faults, and converting them takes as much memory as they do.
+	if len(validateAfter(withoutSchemas(old))) == 0 {
+		return nil
+	}
+	return validateAfter(old)
 }
 
 // withoutSchemas returns a shallow copy of a definition that allows any object. It has no selectable fields, which need a schema.

@@ -27,3 +27,22 @@ func TestPathWithoutSchema(t *testing.T) {
 		}
 	}
 }
+
+// TestOldSchemaExcusesFaults checks that an update may keep a fault that new definitions must not have.
+func TestOldSchemaExcusesFaults(t *testing.T) {
+	withSet := func(generation int, mapType string) *definition {
+		d := &definition{}
+		if err := yaml.UnmarshalStrict(fmt.Appendf(nil, `{metadata: {name: things.example.com, resourceVersion: "1", generation: %d},
+spec: {group: example.com, scope: Cluster, names: {plural: things, kind: Thing}, versions: [{name: v1, storage: true, schema: {openAPIV3Schema:
+{type: object, properties: {set: {type: array, x-kubernetes-list-type: set, items: {type: object, x-kubernetes-map-type: %s}}}}}}]}}`, generation, mapType), d); err != nil {
+			t.Fatal(err)
+		}
+		defaultDefinition(d)
+		return d
+	}
+	for old, allowed := range map[string]bool{"granular": true, "atomic": false} {
+		if errs := validateDefinitionUpdate(t.Context(), withSet(2, "granular"), withSet(1, old)); (len(errs) == 0) != allowed {
+			t.Errorf("after %s items: %v", old, errs)
+		}
+	}
+}
