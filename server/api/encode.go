@@ -79,9 +79,9 @@ func (e *endpoint) appendObject(dst []byte, o output, s stored) ([]byte, error) 
 }
 
 // appendStoredJSON appends an object's JSON, if that is possible without decoding it. typed is as
-// for versioned.
+// for versioned. A Heavy object takes less memory that way even if it is decoded already.
 func (e *endpoint) appendStoredJSON(dst []byte, s stored, typed bool) ([]byte, bool) {
-	if !e.raw || e.version.FromHub != nil || s.value == nil || s.obj != nil {
+	if !e.raw || e.version.FromHub != nil || s.value == nil || s.obj != nil && !e.res.Heavy {
 		return e.store.AppendJSON(dst, s.value, s.revision)
 	}
 	message := e.message.Load()

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"reflect"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/structured-merge-diff/v6/value"
 
@@ -31,6 +32,9 @@ func goContent(t *typeconverter.Type, v reflect.Value) (content any, err error) 
 	case isNull(v):
 		return nil, nil
 	case t.Marshaler:
+		if s := schemaIn(pointerTo(v)); s != nil {
+			return goContent(typeconverter.OfStruct(reflect.TypeOf(s).Elem()), reflect.ValueOf(s))
+		}
 		return value.TypeReflectEntryOf(v.Type()).ToUnstructured(v)
 	case v.Kind() == reflect.Struct:
 		return structContent(t.Map, v)
@@ -54,6 +58,20 @@ func goContent(t *typeconverter.Type, v reflect.Value) (content any, err error) 
 		return int64(v.Uint()), nil
 	}
 	return scalarOf(v), nil
+}
+
+// schemaIn returns the schema that is all of a value's JSON, if there is one. Most of a definition is below such values,
+// whose JSON would be copied for each level of nesting.
+func schemaIn(v any) *apiextensionsv1.JSONSchemaProps {
+	switch v := v.(type) {
+	case *apiextensionsv1.JSONSchemaPropsOrArray:
+		if len(v.JSONSchemas) == 0 {
+			return v.Schema
+		}
+	case *apiextensionsv1.JSONSchemaPropsOrBool:
+		return v.Schema
+	}
+	return nil
 }
 
 func structContent(m *typeconverter.Map, v reflect.Value) (content map[string]any, err error) {

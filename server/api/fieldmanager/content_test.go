@@ -1,12 +1,15 @@
 package fieldmanager_test
 
 import (
+	"encoding/json"
 	"math/rand"
 	"reflect"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/yaml"
 
 	"skiff/server/api/fieldmanager"
 	"skiff/server/registry/builtin"
@@ -28,6 +31,22 @@ func TestContentLikeLibrary(t *testing.T) {
 				g.compareChanged(live, before, g.named(g.mix(before, g.object(), seed%2 == 0).(map[string]any)).Object)
 			}
 		}
+	}
+}
+
+// TestContentOfSchemas covers each form of the values that can be a schema or something else.
+func TestContentOfSchemas(t *testing.T) {
+	d := &apiextensionsv1.CustomResourceDefinition{}
+	if err := yaml.UnmarshalStrict([]byte(`spec: {versions: [{schema: {openAPIV3Schema: {additionalProperties: true, properties: {
+a: {items: {minimum: 1, maximum: 1.5, default: {b: [1]}, additionalProperties: {items: {}}}}, b: {items: [{type: string}]}, c: {additionalProperties: false}}}}}]}`), d); err != nil {
+		t.Fatal(err)
+	}
+	got, err := fieldmanager.ContentOf(versionOf(d, ""), d)
+	want, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(d)
+	gotJSON, _ := json.Marshal(got["spec"])
+	wantJSON, _ := json.Marshal(want["spec"])
+	if err != nil || string(gotJSON) != string(wantJSON) {
+		t.Errorf("got %s and error %v, want %s", gotJSON, err, wantJSON)
 	}
 }
 

@@ -114,6 +114,8 @@ func (e *encoder) scan(spans []span, data []byte) {
 			if number, end = int(tag>>3), start+2; tag&2 != 0 {
 				end += int(data[start+1])
 			}
+		} else if isFloat(tag) {
+			number, end = int(tag>>3), start+floatLength
 		} else {
 			var rest []byte
 			number, _, _, rest = e.next(data[start:])
@@ -150,6 +152,11 @@ func (e *encoder) field(f *field, data []byte) {
 	if f.shape == list || f.shape == dictionary {
 		e.out = append(e.out, f.key...)
 		e.elements(f, data)
+		return
+	}
+	if f.kind == kindFloat {
+		e.out = append(e.out, f.key...)
+		e.float(data)
 		return
 	}
 	var n uint64

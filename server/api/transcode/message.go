@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -53,7 +54,7 @@ const (
 // value describes one value of a field.
 type value struct {
 	kind kind
-	// message is set for kindMessage, goType for kindOther.
+	// message is set for kindMessage, goType for kindOther, and both for kindSchemaOr.
 	message *Message
 	goType  reflect.Type
 }
@@ -74,6 +75,10 @@ const (
 	kindQuantity
 	kindIntOrString
 	kindFields
+	// kindFloat is only for pointers.
+	kindFloat
+	// kindSchemaOr is the schema of a definition's items or additional properties, or rarely something else.
+	kindSchemaOr
 	// kindOther is any other type with its own encoding. Its values are decoded.
 	kindOther
 )
@@ -126,7 +131,9 @@ func fieldOf(parent reflect.Type, in reflect.StructField) field {
 	case t.Kind() == reflect.Slice && t.Elem().Kind() != reflect.Uint8 && !encodesItself(t):
 		f.shape, t = list, t.Elem()
 	}
-	f.value = valueOf(t)
+	if f.value = valueOf(t); in.Type == reflect.TypeFor[*float64]() {
+		f.kind = kindFloat
+	}
 	if parent == reflect.TypeFor[metav1.ObjectMeta]() && in.Name == "ResourceVersion" {
 		f.kind = kindResourceVersion
 	}
@@ -155,6 +162,8 @@ func valueOf(t reflect.Type) value {
 		return value{kind: kindIntOrString}
 	case reflect.TypeFor[metav1.FieldsV1]():
 		return value{kind: kindFields}
+	case reflect.TypeFor[apiextensionsv1.JSONSchemaPropsOrArray](), reflect.TypeFor[apiextensionsv1.JSONSchemaPropsOrBool]():
+		return value{kind: kindSchemaOr, goType: t, message: messageOf(reflect.TypeFor[apiextensionsv1.JSONSchemaProps]())}
 	}
 	switch k := t.Kind(); {
 	case encodesItself(t):

@@ -47,7 +47,11 @@ func filler(seed int64) *randfill.Filler {
 		func(v *intstr.IntOrString, c randfill.Continue) { *v = intstr.Parse(one(c, "0", "-1", "", "5%")) },
 		func(e *runtime.RawExtension, c randfill.Continue) { e.Raw = []byte(one(c, `{ "a": 1 }`, `{}`)) },
 		func(j *apiextensionsv1.JSON, c randfill.Continue) { j.Raw = []byte(one(c, `{ "a": "<" }`, `1`, ``)) },
-		func(**float64, randfill.Continue) {}, // schemas with these are decoded
+		func(n *float64, c randfill.Continue) { *n = []float64{0, -1, 0.5, 1e21, 1e-7}[c.Intn(5)] },
+		func(s *apiextensionsv1.JSONSchemaProps, c randfill.Continue) {
+			c.FillNoCustom(s)
+			s.MultipleOf = nil // schemas with it are decoded
+		},
 		func(f *metav1.FieldsV1, c randfill.Continue) {
 			f.SetRawString(one(c, `{}`, `{"f:a":{".":{},"k:{\"b\":1}":{}},"f:b":{}}`, `{ }`, `{"f:<":{}}`, `{"a":1}`))
 		},
@@ -102,6 +106,22 @@ func TestLikeDecoding(t *testing.T) {
 	}
 	if compared < 1000 {
 		t.Errorf("compared only %d objects", compared)
+	}
+}
+
+// TestSchemas compares random schemas, which objects only have at a depth where they get few fields.
+func TestSchemas(t *testing.T) {
+	for seed := range int64(100) {
+		schema := &apiextensionsv1.JSONSchemaProps{}
+		filler(seed).MaxDepth(8).Fill(schema)
+		value, err := schema.Marshal()
+		if *schema = (apiextensionsv1.JSONSchemaProps{}); err != nil || schema.Unmarshal(value) != nil {
+			t.Fatal("cannot encode and decode it", err)
+		}
+		want, _ := json.Marshal(schema)
+		if got, ok := transcode.For(schema).AppendJSON(nil, value, 0, metav1.TypeMeta{}, nil); !ok || string(got) != string(want) {
+			t.Fatalf("seed %d:\ngot  %s\nwant %s", seed, got, want)
+		}
 	}
 }
 

@@ -1,12 +1,16 @@
 package transcode
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
+	"math"
 	"reflect"
 	"strconv"
 	"time"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
@@ -37,6 +41,8 @@ func (e *encoder) value(v *value, n uint64, content []byte) {
 		e.intOrString(content)
 	case kindFields:
 		e.fieldsV1(content)
+	case kindSchemaOr:
+		e.schemaOr(v, content)
 	case kindOther:
 		into := reflect.New(v.goType)
 		if v.goType.Kind() == reflect.Slice { // as the generated code does for the values of a map
@@ -52,6 +58,37 @@ func (e *encoder) decoded(into unmarshaler, content []byte) {
 	err := into.Unmarshal(content)
 	js, other := json.Marshal(into)
 	e.out, e.failed = append(e.out, js...), e.failed || err != nil || other != nil
+}
+
+// schemaOr avoids decoding a schema. Its JSON would be copied for each level of nesting, in buffers that encoding/json keeps.
+func (e *encoder) schemaOr(v *value, content []byte) {
+	const first, second, allows = "\x0a", "\x12", "\x08\x01" // the tags of messages, and a true field 1
+	rest, tag := content, first
+	if v.goType == reflect.TypeFor[apiextensionsv1.JSONSchemaPropsOrBool]() {
+		rest, tag = bytes.TrimPrefix(content, []byte(allows)), second
+	}
+	if bytes.HasPrefix(rest, []byte(tag)) {
+		if _, _, schema, more := e.next(rest); len(more) == 0 {
+			e.value(&value{kind: kindMessage, message: v.message}, 0, schema)
+			return
+		}
+	}
+	e.decoded(reflect.New(v.goType).Interface().(unmarshaler), content)
+}
+
+// floatLength is that of a double with a tag for which isFloat is true.
+const floatLength = 9
+
+func isFloat(tag byte) bool { return tag < 0x80 && tag&7 == 1 }
+
+// float appends the value of a whole field.
+func (e *encoder) float(field []byte) {
+	if len(field) != floatLength || !isFloat(field[0]) {
+		e.failed = true
+		return
+	}
+	js, err := json.Marshal(math.Float64frombits(binary.LittleEndian.Uint64(field[1:])))
+	e.out, e.failed = append(e.out, js...), e.failed || err != nil
 }
 
 func (e *encoder) time(content []byte) {

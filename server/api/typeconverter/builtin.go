@@ -29,7 +29,8 @@ var structs struct {
 	types map[reflect.Type]*Type
 }
 
-func ofStruct(t reflect.Type) *Type {
+// OfStruct returns the type of a Go struct.
+func OfStruct(t reflect.Type) *Type {
 	structs.Lock()
 	defer structs.Unlock()
 	if structs.types == nil {

@@ -76,7 +76,7 @@ func (c *Converter) kept() *Type {
 func (c *Converter) load() (*Type, error) {
 	obj := c.newObject()
 	if _, ok := obj.(runtime.Unstructured); !ok {
-		return ofStruct(reflect.TypeOf(obj)), nil
+		return OfStruct(reflect.TypeOf(obj)), nil
 	}
 	if c.structural == nil {
 		return ofSchema(nil)

@@ -183,6 +183,6 @@ func (n *node) otherKeys() *Type {
 func (m *Map) addMetadata() {
 	m.Fields = slices.DeleteFunc(m.Fields, func(f Field) bool { return f.Name == "apiVersion" || f.Name == "kind" || f.Name == "metadata" })
 	m.Fields = append(m.Fields, Field{Name: "apiVersion", Type: stringType}, Field{Name: "kind", Type: stringType},
-		Field{Name: "metadata", Type: ofStruct(reflect.TypeFor[metav1.ObjectMeta]())})
+		Field{Name: "metadata", Type: OfStruct(reflect.TypeFor[metav1.ObjectMeta]())})
 	m.sort()
 }
