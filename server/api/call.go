@@ -130,6 +130,7 @@ func (c *call) finish() {
 	defer c.lasting.release()
 	defer c.transient.release()
 	defer c.endHeavyWork()
+	defer c.dropBody()
 	if p := recover(); p != nil {
 		c.record.Panic()
 		c.record = nil

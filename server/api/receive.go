@@ -61,6 +61,14 @@ func (c *call) readBody() ([]byte, error) {
 	return c.in.data, c.in.err
 }
 
+// dropBody lets go of the body of a finished request. The call itself may be reachable until its deadline, through the
+// timer of its context: the runtime only removes stopped timers when they are a quarter of all, and each watch has one.
+func (c *call) dropBody() {
+	if c.endpoint != nil { // other handlers may pass r.Body to goroutines
+		c.in = receivedBody{}
+	}
+}
+
 func (c *call) read() ([]byte, error) {
 	length := c.r.ContentLength
 	if length > maxBody {
