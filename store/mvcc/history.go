@@ -164,11 +164,9 @@ func size(e *store.Event) int {
 	return len(e.Key) + len(e.Value) + eventOverhead
 }
 
-// largeSize includes the value that an update has replaced, which is mostly a copy from the disk. It does not for a deletion: a
-// collection is deleted faster than any watcher reads.
 func largeSize(e *store.Event) int {
 	if len(e.Value) > largeValue {
-		return len(e.Value) + len(e.Prev)
+		return len(e.Value)
 	}
 	return 0
 }

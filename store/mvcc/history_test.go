@@ -207,17 +207,3 @@ func TestLargeValues(t *testing.T) {
 		}
 	}
 }
-
-// TestLargeUpdates checks that the values which they replace count too.
-func TestLargeUpdates(t *testing.T) {
-	s := mvcc.NewStoreWithLimits(mvcc.Limits{Bytes: mvcc.DefaultBytes})
-	start := put(t, s, "nodes/a")
-	for i := range 4 {
-		if _, err := s.Txn(t.Context(), store.Op{Key: "secrets/a", Value: make([]byte, 1<<20), Expect: store.AnyRevision}); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := s.Watch("secrets/", start); errors.Is(err, store.ErrCompacted) != (i == 3) {
-			t.Errorf("a watch from before %d updates: %v", i, err)
-		}
-	}
-}
