@@ -7,9 +7,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/kube/quantity"
 	"skiff/internal/tracing"
 )
 
@@ -77,6 +79,9 @@ func (m *Manager) makeSandbox(ctx context.Context, pod *corev1.Pod, at place, at
 		if err := m.cfg.NetworkReady(); err != nil {
 			return networkError{err}
 		}
+	}
+	if err := quantity.CheckBandwidth(pod.Annotations, field.NewPath("metadata", "annotations")); err != nil && !container.HostNetwork(pod) {
+		return err
 	}
 	for _, s := range old {
 		if _, err := m.cfg.Runtime.StopPodSandbox(ctx, &runtimeapi.StopPodSandboxRequest{PodSandboxId: s.Id}); err != nil {

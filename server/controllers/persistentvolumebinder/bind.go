@@ -6,10 +6,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/component-helpers/storage/volume"
 
+	"skiff/internal/kube/quantity"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/reconcile/claims"
 	"skiff/server/controllers/reconcile/pods"
@@ -99,7 +99,7 @@ func (r *reconciler) setClaimPhase(ctx context.Context, c *corev1.PersistentVolu
 }
 
 func capacity(v *corev1.PersistentVolume) corev1.ResourceList {
-	if size, err := resource.ParseQuantity(v.Annotations[preResizeCapacity]); err == nil {
+	if size, err := quantity.Parse(v.Annotations[preResizeCapacity]); err == nil {
 		return corev1.ResourceList{corev1.ResourceStorage: size}
 	}
 	return v.Spec.Capacity

@@ -13,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
+
+	"skiff/internal/kube/quantity"
 )
 
 // oldNodeLabels maps deprecated node labels to their warnings.
@@ -71,6 +73,9 @@ func Warnings(spec *corev1.PodSpec, annotations map[string]string, fld *field.Pa
 		if _, ok := annotations[old.key]; ok {
 			w.add(fld.Child("metadata", "annotations").Key(old.key), "%s", old.text)
 		}
+	}
+	if err := quantity.CheckBandwidth(annotations, fld.Child("metadata", "annotations")); err != nil && !spec.HostNetwork {
+		w.add(field.NewPath(err.Field), "%s; the pod will not start", err.Detail)
 	}
 	for i := range spec.Volumes {
 		w.volume(&spec.Volumes[i], at.Child("volumes").Index(i))

@@ -24,3 +24,17 @@ func TestWarningsOfLongLists(t *testing.T) {
 		}
 	}
 }
+
+func TestBandwidthWarning(t *testing.T) {
+	for text, valid := range map[string]bool{"1k": true, "10M": true, "1P": true, "": false, "0": false, "-5M": false, "1e30": false, "1M; x": false, "1e-999999999": false} {
+		for _, key := range []string{"kubernetes.io/ingress-bandwidth", "kubernetes.io/egress-bandwidth"} {
+			var want []string
+			if !valid {
+				want = []string{"metadata.annotations[" + key + "]: must be a number of bits per second from 1k to 1P, such as 10M; the pod will not start"}
+			}
+			if got := Warnings(&corev1.PodSpec{}, map[string]string{key: text}, nil); !slices.Equal(got, want) {
+				t.Errorf("%s=%s: %q", key, text, got)
+			}
+		}
+	}
+}
