@@ -1,7 +1,6 @@
 package ecosystem
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -37,7 +36,7 @@ func find(name string) (program, error) {
 }
 
 // toolchains has the versions of Go for the directories that need a newer one than Skiff.
-var toolchains = map[string]string{"kubectlnext": "go1.27.3"}
+var toolchains = map[string]string{"go127": "go1.27.3", "kubectlnext": "go1.27.3"}
 
 // building lets one program be built at a time, so that the next one finds their common packages in
 // the cache.
@@ -72,8 +71,12 @@ func sources(name string) (string, error) {
 
 // run runs a command with the program's version of Go.
 func (p program) run(command ...string) (string, error) {
-	toolchain := cmp.Or(toolchains[p.dir], os.Getenv("GOTOOLCHAIN"))
-	return output("env", append([]string{"GOTOOLCHAIN=" + toolchain}, command...)...)
+	if toolchain := toolchains[p.dir]; toolchain != "" {
+		// No package that Skiff's compiler has cached can be used, so compile fast: without optimizations.
+		flags := os.Getenv("GOFLAGS") + " '-gcflags=all=-dwarf=false -N -l'"
+		return output("env", append([]string{"GOTOOLCHAIN=" + toolchain, "GOFLAGS=" + flags}, command...)...)
+	}
+	return output(command[0], command[1:]...)
 }
 
 func output(name string, args ...string) (string, error) {
