@@ -96,9 +96,19 @@ func (c *call) findEndpoint() {
 	if !c.info.IsResourceRequest || c.proxy != nil {
 		return
 	}
-	if e := c.requested(); e != nil && (e.res.Namespaced || !c.belowNamespace()) {
+	if e := c.requested(); e != nil && c.inScope(e.res) {
 		c.endpoint = e
 	}
+}
+
+// inScope reports whether the resource has a path with the request's namespace, or without one.
+func (c *call) inScope(res *registry.Resource) bool {
+	if !res.Namespaced {
+		return !c.belowNamespace()
+	}
+	// Outside of namespaces, upstream answers other verbs with 404 for resources that are defined at run time, and with
+	// 405 for built-in ones. Crossplane relies on the 404 when it deletes a definition.
+	return c.info.Namespace != "" || res.Lifetime == nil || c.info.Verb == "list" || c.info.Verb == "watch"
 }
 
 // requested returns the endpoint for the request's group, version and resource, or nil.
