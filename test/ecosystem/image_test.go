@@ -31,11 +31,13 @@ import (
 //	-copy FILE=PATH       add a file or directory of the script; can be repeated
 //	-env NAME=VALUE       can be repeated
 //	-entrypoint PATH      run this instead of the first program
+//	-serve                serve the image from a registry instead of importing it; see box.serveImage
 func (b *box) image(ts *testscript.TestScript, args []string) {
 	img := &layer{image.Image{Arch: runtime.GOARCH, Files: []image.File{{Name: "tmp/", Mode: 0o1777}}}}
 	flags := flag.NewFlagSet("image", flag.ContinueOnError)
 	flags.StringVar(&img.User, "user", "65534:65534", "")
 	shell := flags.Bool("shell", false, "")
+	serve := flags.Bool("serve", false, "")
 	flags.Func("debian", "", img.addPackages)
 	flags.Func("copy", "", func(value string) error {
 		from, to, _ := strings.Cut(value, "=")
@@ -64,6 +66,10 @@ func (b *box) image(ts *testscript.TestScript, args []string) {
 		files, err := host.BoxFiles()
 		ts.Check(err)
 		img.Files = append(files[:len(files):len(files)], img.Files...)
+	}
+	if *serve {
+		b.serveImage(ts, img.Image)
+		return
 	}
 	archive, err := img.Archive()
 	ts.Check(err)
