@@ -67,7 +67,7 @@ func (w *worker) beginTeardown(everything bool) {
 			w.stale = true
 			w.retryTeardown(err)
 			if err != nil {
-				w.reportUnmount(err)
+				w.reportTeardown(err)
 				w.reportUnprepare(err)
 				return
 			}
@@ -92,8 +92,14 @@ func (w *worker) retryTeardown(err error) {
 // volumesError is returned if the pod's volumes cannot be removed.
 type volumesError struct{ error }
 
-// reportUnmount tells the user why the pod does not end, because it may be up to them to start a driver.
-func (w *worker) reportUnmount(err error) {
+// sandboxError is returned if a sandbox cannot be stopped, usually because a CNI plugin fails.
+type sandboxError struct{ error }
+
+// reportTeardown tells the user why the pod does not end, because it may be up to them to start a driver or mend a plugin.
+func (w *worker) reportTeardown(err error) {
+	if sandbox := (sandboxError{}); errors.As(err, &sandbox) {
+		w.event(corev1.EventTypeWarning, "FailedKillPod", "error killing pod: "+sandbox.Error())
+	}
 	if volumes := (volumesError{}); errors.As(err, &volumes) {
 		w.event(corev1.EventTypeWarning, "FailedUnMount", volumes.Error())
 	}
@@ -103,7 +109,7 @@ func (m *Manager) tearDown(ctx context.Context, pod *corev1.Pod, v runtimeState,
 	var errs []error
 	for _, s := range v.sandboxes {
 		if _, err := m.cfg.Runtime.StopPodSandbox(ctx, &runtimeapi.StopPodSandboxRequest{PodSandboxId: s.Id}); err != nil {
-			errs = append(errs, fmt.Errorf("stop sandbox %s: %w", s.Id, err))
+			errs = append(errs, sandboxError{fmt.Errorf("stop sandbox %s: %w", s.Id, err)})
 		}
 	}
 	stopped := len(errs) == 0

@@ -111,7 +111,7 @@ func (c *Choice) load(binDirs []string) error {
 	for _, p := range list.Plugins {
 		for _, name := range []string{p.Network.Type, p.Network.IPAM.Type} {
 			if _, err := invoke.FindInPath(name, binDirs); err != nil && name != "" {
-				return fmt.Errorf("needs the plugin %q, which is not in %s: install it there, or remove the file", name, strings.Join(binDirs[1:], " or "))
+				return fmt.Errorf("needs the plugin %q, which is not in %s: install it there, or remove its entry or the file", name, strings.Join(binDirs[1:], " or "))
 			}
 		}
 		plugins, c.Types = append(plugins, p.Bytes), append(c.Types, p.Network.Type)
