@@ -7,8 +7,10 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"os/signal"
 	"runtime"
 	"slices"
+	"syscall"
 
 	"github.com/urfave/cli/v2"
 
@@ -37,6 +39,7 @@ func runProcess(c *cli.Context, as datadir.Role, dataDir string, box *vitals.Mon
 		return err
 	}
 	setUmask()
+	defer ignoreHangups()()
 	memory.StartGCPacer()
 	memory.LimitReadahead()
 	if !c.Bool("profiling") {
@@ -104,4 +107,24 @@ func checkConfig(as datadir.Role, args []string) error {
 		return err
 	})
 	return app.Run(flagsFirst(app, slices.Clone(args)))
+}
+
+// ignoreHangups keeps a service running when a program asks it, or its containerd, to reload. With a terminal, the signal means
+// that this was closed. signal.Ignore would be inherited by containers.
+func ignoreHangups() (stop func()) {
+	if tty, err := os.Open("/dev/tty"); err == nil {
+		tty.Close()
+		return func() {}
+	}
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	go func() {
+		for range hangups {
+			slog.Warn("ignoring SIGHUP; restart skiff to apply changed settings")
+		}
+	}()
+	return func() {
+		signal.Stop(hangups)
+		close(hangups)
+	}
 }

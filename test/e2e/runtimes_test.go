@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"skiff/test/e2e/host"
@@ -60,6 +61,11 @@ func TestOtherRuntime(t *testing.T) {
 
 	t.Log("what the runtime would ignore is refused")
 	shows("does not support supplementalGroupsPolicy", "kubectl", "events", "--for", "pod/strict")
+
+	t.Log("a request to reload the embedded containerd does not end its process")
+	if err := syscall.Kill(server.PID(), syscall.SIGHUP); err != nil {
+		t.Fatal(err)
+	}
 
 	t.Log("an exit is noticed")
 	server.Kubectl("exec", "job", "--", "touch", "/tmp/end")
