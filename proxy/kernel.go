@@ -52,7 +52,9 @@ func (k *kernel) openTables(cfg Config, localDNS []netip.Addr) error {
 		if !hasFamily(cfg.ServiceCIDRs, v6) {
 			continue
 		}
-		table, err := nft.New(nft.Config{PodCIDRs: cfg.PodCIDRs, ServiceCIDRs: cfg.ServiceCIDRs, LocalDNS: localDNS, KeepPodSources: cfg.KeepPodSources}, v6)
+		table, err := nft.New(nft.Config{
+			PodCIDRs: cfg.PodCIDRs, ServiceCIDRs: cfg.ServiceCIDRs, LocalDNS: localDNS, KeepPodSources: cfg.KeepPodSources, NoMasquerade: cfg.NoMasquerade,
+		}, v6)
 		if err != nil {
 			k.close()
 			return err

@@ -60,8 +60,9 @@ type Config struct {
 	Warn func(o *corev1.ObjectReference, reason, message string)
 	// OwnPodNetwork means that Skiff's plugin gives the pods their addresses, so that it is known which one no pod has.
 	OwnPodNetwork bool
-	// KeepPodSources is that of nft.Config.
+	// KeepPodSources and NoMasquerade are those of nft.Config.
 	KeepPodSources bool
+	NoMasquerade   []netip.Prefix
 	// DisableServices and DisableDNS leave services and the cluster's DNS to other programs.
 	DisableServices, DisableDNS bool
 }

@@ -35,6 +35,8 @@ type Options struct {
 	Interface string
 	// MTU is the MTU of the pods' links; 0 means the largest that fits.
 	MTU int
+	// NoMasquerade has the destinations that see the addresses of pods instead of the node's.
+	NoMasquerade []netip.Prefix
 	// Labels and Taints are set when the node registers.
 	Labels map[string]string
 	Taints []corev1.Taint
@@ -74,7 +76,7 @@ func (o Options) ConfigFor(dataDir, name string, ips []netip.Addr, info clusteri
 		Proxy: proxy.Config{
 			NodeName: name, NodeIPs: ips, PodCIDRs: info.ClusterCIDRs, ServiceCIDRs: info.ServiceCIDRs, AddedServiceCIDRs: info.AddedServiceCIDRs,
 			ClusterDNS: info.ClusterDNS, ClusterDomain: info.ClusterDomain,
-			DisableServices: info.DisableProxy, KeepPodSources: !info.Masquerades(),
+			DisableServices: info.DisableProxy, KeepPodSources: !info.Masquerades(), NoMasquerade: o.NoMasquerade,
 			DisableDNS: len(info.ClusterDNS) == 0, ResolvConf: o.Kubelet.ResolvConf,
 		},
 	}

@@ -117,6 +117,7 @@ func nodeFlags() []cli.Flag {
 		stringFlag("cni-conf-dir", "/etc/cni/net.d", "directory in which other programs put their CNI configuration; see --disable pod-network"),
 		listFlag("cni-bin-dir", "directory with CNI plugins", "/opt/cni/bin", "/usr/lib/cni", "/usr/libexec/cni"),
 		stringFlag("mtu", "", "MTU of the pod network, in bytes (default: what fits the node's interface)"),
+		listFlag("non-masquerade-cidr", "address range outside of the cluster that sees the addresses of this node's pods, and needs a route back to them"),
 		listFlag("node-label", "label to register the node with, KEY=VALUE"),
 		listFlag("node-taint", "taint to register the node with, KEY=VALUE:EFFECT"),
 		stringFlag("cloud-provider", "", "external, if a cloud controller manager initializes this node and sets its addresses (default: none)"),

@@ -243,6 +243,7 @@ func (p *parser) node() node.Options {
 		CNI:                      p.cni(),
 		Interface:                p.nodeInterface(),
 		MTU:                      p.mtu(),
+		NoMasquerade:             p.prefixes("non-masquerade-cidr"),
 		Labels:                   p.labels("node-label"),
 		Taints:                   p.taints("node-taint"),
 		Cloud:                    p.cloud(),

@@ -41,7 +41,7 @@ var restoredKeys = map[string]restoring{
 	"node-name": keep, "node-interface": keep, "tls-san": keep, "https-port": keep,
 	// These are checked at the start, or fit any box.
 	"cni-conf-dir": keep, "cni-bin-dir": keep, "nri-socket": keep,
-	"mtu": keep, "volume-trash": keep, "volume-trash-min-free": keep, "node-label": keep, "node-taint": keep, "cloud-provider": keep, "containerd-socket": keep, "write-kubeconfig": keep, "audit-log-path": keep, "disable-agent": keep, "disable": keep,
+	"mtu": keep, "non-masquerade-cidr": keep, "volume-trash": keep, "volume-trash-min-free": keep, "node-label": keep, "node-taint": keep, "cloud-provider": keep, "containerd-socket": keep, "write-kubeconfig": keep, "audit-log-path": keep, "disable-agent": keep, "disable": keep,
 
 	"enable": keep, "ingress-trusted-proxies": keep, "acme-email": keep, "acme-server": keep, "acme-dns-webhook": keep,
 	"cluster-cidr": keep, "service-cidr": keep, "external-ip-cidr": keep, "load-balancer-pool": keep, "api-address": keep, "cluster-dns": keep, "cluster-domain": keep, "overlay": keep,

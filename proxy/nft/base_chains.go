@@ -86,7 +86,7 @@ func (t *Table) addBaseChains() {
 	}
 	nat("nat-prerouting", nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest, dispatch...)
 	nat("nat-output", nftables.ChainHookOutput, nftables.ChainPriorityNATDest, slices.Concat([][]expr.Any{acceptDirect()}, dispatch, [][]expr.Any{t.localhostDispatch()})...)
-	nat("nat-postrouting", nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource, t.masqueradeRules()...)
+	nat("nat-postrouting", nftables.ChainHookPostrouting, nftables.ChainPriorityRef(beforeOthers), t.masqueradeRules()...)
 
 	t.addLocalhostChains()
 
@@ -206,8 +206,10 @@ func (t *Table) masqueradePods() [][]expr.Any {
 		return nil
 	}
 	f, rules := t.f, t.toPods()
-	if f == ipv4 {
-		rules = append(rules, rule(f.within(f.daddr, netip.MustParsePrefix("224.0.0.0/4"), true), verdict(expr.VerdictReturn)))
+	for _, p := range append([]netip.Prefix{netip.MustParsePrefix("224.0.0.0/4")}, t.cfg.NoMasquerade...) {
+		if f.has(p.Addr()) {
+			rules = append(rules, rule(f.within(f.daddr, p.Masked(), true), verdict(expr.VerdictReturn)))
+		}
 	}
 	for _, p := range t.cfg.PodCIDRs {
 		if f.has(p.Addr()) {

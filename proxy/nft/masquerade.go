@@ -21,6 +21,11 @@ const (
 	chainByPort     = "masquerade-by-port"
 )
 
+// Priorities for changing the source. The first chain that does so wins, and among those at the usual priority, 100, that is
+// the one added last, which would change with each restart. Skiff's ports and the source of its ingress proxy decide about
+// access, so they come first. Without services, another proxy has rules that must.
+const beforeOthers, afterOthers = 90, 120
+
 // addMasqueradeChains adds the chains that masquerade a packet. Until addPortRanges has completed them, they drop what
 // needs a range; the client repeats it.
 func (t *Table) addMasqueradeChains() {

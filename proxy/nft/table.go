@@ -27,6 +27,8 @@ type Config struct {
 	LocalDNS []netip.Addr
 	// KeepPodSources leaves it to others to masquerade the packets that pods send out of the cluster.
 	KeepPodSources bool
+	// NoMasquerade does the same for some destinations.
+	NoMasquerade []netip.Prefix
 }
 
 // Table is the kernel's table for one address family. It is not safe for concurrent use. The caller
@@ -106,7 +108,7 @@ func (t *Table) ResetWithoutServices() error {
 	t.addClampChain()
 	t.chain(chainMasquerade, []expr.Any{masquerade()})
 	t.hook(&nftables.Chain{
-		Name: "nat-postrouting", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource,
+		Name: "nat-postrouting", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityRef(afterOthers),
 	}, t.masqueradePods()...)
 	t.hook(&nftables.Chain{
 		Name: "filter-forward", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityFilter,
