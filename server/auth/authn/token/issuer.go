@@ -200,7 +200,12 @@ func (i *Issuer) IssueLegacy(sa *corev1.ServiceAccount, secret *corev1.Secret) (
 }
 
 func (i *Issuer) sign(c claims) (string, error) {
-	s, err := jwt.Signed(i.keys.Load().signer).Claims(c).Serialize()
+	token := jwt.Signed(i.keys.Load().signer).Claims(c)
+	if len(c.Audience) > 0 {
+		// The library writes a single audience as a string. Upstream always writes a list, and others rely on that.
+		token = token.Claims(map[string]any{"aud": []string(c.Audience)})
+	}
+	s, err := token.Serialize()
 	if err != nil {
 		return "", fmt.Errorf("sign token of %s: %w", c.Subject, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"encoding/base64"
 	"strings"
 	"testing"
 	"time"
@@ -128,6 +129,21 @@ func TestUserOfToken(t *testing.T) {
 		}
 		if id := u.GetExtra()["authentication.kubernetes.io/credential-id"]; len(id) != 1 || !strings.HasPrefix(id[0], "JTI=") {
 			t.Errorf("credential id %v", id)
+		}
+	}
+}
+
+func TestAudienceIsAList(t *testing.T) {
+	i, _ := newIssuer(t)
+	for want, audiences := range map[string][]string{
+		`"aud":["` + issuerURL + `"]`: nil,
+		`"aud":["vault"]`:             {"vault"},
+		`"aud":["vault","mesh"]`:      {"vault", "mesh"},
+	} {
+		tok := issue(t, i, newWorld(), BoundObject{}, 3600, audiences...)
+		payload, err := base64.RawURLEncoding.DecodeString(strings.Split(tok, ".")[1])
+		if err != nil || !strings.Contains(string(payload), want) {
+			t.Errorf("claims %s (%v), want %s", payload, err, want)
 		}
 	}
 }
