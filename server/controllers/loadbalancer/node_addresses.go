@@ -140,7 +140,7 @@ func (r *reconciler) listHosts(b *balancer, hosts []host, refused map[service.Po
 				continue
 			}
 			ingress, working := b.newIngress(a, func(port service.Port) string {
-				if refused[port] == "" && (slices.Contains(h.inUse, port) || hostPorts[hostPort{h.name, port}]) {
+				if refused[port] == "" && hostPorts.inUse(&h, port) {
 					b.complain(reasonPortInUse, "port %s is left to a program, the ingress proxy or a pod's host port on the nodes that have one", port)
 					return reasonPortInUse
 				}
@@ -188,22 +188,4 @@ func explainAbsence(b *balancer, hosts []host) {
 	default:
 		b.complain(reasonNoNodes, "no node that load balancers may use is ready and has an address of the service's family")
 	}
-}
-
-// hostPort is a port of a node.
-type hostPort struct {
-	node string
-	port service.Port
-}
-
-// hostPorts returns where pods have a service's ports as host ports. Their rules come first on the node.
-func (r *reconciler) hostPorts(svc *corev1.Service) map[hostPort]bool {
-	found := map[hostPort]bool{}
-	for _, p := range svc.Spec.Ports {
-		port := service.PortOf(p.Protocol, p.Port)
-		for _, pod := range reconcile.ByIndex[corev1.Pod](r.pods, byHostPort, port.String()) {
-			found[hostPort{pod.Spec.NodeName, port}] = true
-		}
-	}
-	return found
 }

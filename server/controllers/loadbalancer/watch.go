@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -83,7 +84,10 @@ func serviceMatters(old, now *corev1.Service) bool {
 	return balancerKeys(old) != nil || balancerKeys(now) != nil || !slices.Equal(nodePortsOf(old), nodePortsOf(now))
 }
 
-func podMatters(old, now *corev1.Pod) bool { return !slices.Equal(hostPortsOf(old), hostPortsOf(now)) }
+func podMatters(old, now *corev1.Pod) bool {
+	ports := hostPortsOf(now)
+	return !slices.Equal(hostPortsOf(old), ports) || len(ports) > 0 && !maps.Equal(old.Labels, now.Labels)
+}
 
 func nodeMatters(old, now *corev1.Node) bool {
 	return old == nil || now == nil || isUsable(old) != isUsable(now) || !slices.Equal(old.Status.Addresses, now.Status.Addresses) ||
