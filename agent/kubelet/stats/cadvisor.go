@@ -129,7 +129,9 @@ func (c *Collector) members(p *podUsage) []member {
 	all := []member{p.member(Container{}, p.Object, &processStats{})} // all processes are in containers
 	if s := p.sandbox; s != nil {
 		m := s.member(s.Container, p.Object, c.inspect(&s.measured, maxChecked))
-		m.links = links(m.processes.first)
+		if m.links = links(m.processes.first); m.processes.first == "" {
+			m.links = c.podLinks(p)
+		}
 		all = append(all, m)
 	}
 	for i := range p.containers {

@@ -50,12 +50,14 @@ func links(process string) []link {
 }
 
 // podLinks returns the interfaces in the network namespace of a pod, as its pause container sees them,
-// or its first container if it has none.
+// or its first container if it has none. CRI-O gives such a sandbox an empty cgroup.
 func (c *Collector) podLinks(p *podUsage) []link {
-	switch {
-	case p.sandbox != nil:
-		return links(c.inspect(&p.sandbox.measured, maxChecked).first)
-	case len(p.containers) > 0:
+	if p.sandbox != nil {
+		if pause := c.inspect(&p.sandbox.measured, maxChecked).first; pause != "" {
+			return links(pause)
+		}
+	}
+	if len(p.containers) > 0 {
 		return links(c.inspect(&p.containers[0].measured, maxChecked).first)
 	}
 	return nil

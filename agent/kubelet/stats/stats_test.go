@@ -216,6 +216,23 @@ func TestSandboxWithoutCgroup(t *testing.T) {
 	}
 }
 
+// TestEmptySandbox checks the same for a sandbox that has a cgroup without a process, as in CRI-O.
+func TestEmptySandbox(t *testing.T) {
+	if len(links("self")) == 0 {
+		t.Skip("needs a network interface")
+	}
+	b := newBox(t)
+	b.write("kubepods/besteffort/podu1/c1/cgroup.procs", "self")
+	var out strings.Builder
+	const want = `container_network_receive_bytes_total{container="",id="/kubepods/besteffort/podu1/s1",`
+	if err := b.Cadvisor(&out); err != nil || !strings.Contains(out.String(), want) {
+		t.Errorf("%s is missing (%v) in:\n%s", want, err, &out)
+	}
+	if s, err := b.Summary(t.Context(), true); err != nil || s.Pods[0].Network == nil {
+		t.Errorf("the summary lacks the network: %+v, %v", s, err)
+	}
+}
+
 // TestUnchangedPod checks that the containers of a pod are only read again after something has changed in the pod.
 func TestUnchangedPod(t *testing.T) {
 	b := newBox(t)
