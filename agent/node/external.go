@@ -24,6 +24,10 @@ func (r *Runtime) hadNetwork() bool {
 func (n *Node) runExternal(ctx context.Context, rt *external.Runtime) {
 	select {
 	case <-rt.Installed():
+		// The plugin only filters what pods send. At the first start, nothing has set up the rest.
+		if err := n.cniConfig(nil, 0).RestoreAntiSpoofing(); err != nil {
+			n.cfg.Logger.Warn("cannot install anti-spoofing rules, retrying", "err", err)
+		}
 		n.maintainAntiSpoofing(ctx)
 	case <-ctx.Done():
 	}

@@ -90,6 +90,9 @@ func TestOtherRuntime(t *testing.T) {
 		t.Errorf("the pod was %s, and is %s", before, after)
 	}
 	server.Kubectl("wait", "--for=delete", "pod/crashing", "--timeout=60s") // needs the plugin
+	if strings.Contains(agent.Log(), "anti-spoofing") {
+		t.Error("the node has run without some of its rules against spoofing")
+	}
 
 	t.Log("the cluster switches to another pod network")
 	server.Stop()
