@@ -2,8 +2,15 @@ package node
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"os"
+
+	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/internal/protocol/health"
+	"skiff/runtime/cni"
+	"skiff/runtime/cri"
 	"skiff/runtime/external"
 )
 
@@ -18,6 +25,20 @@ func (r *Runtime) hadNetwork() bool {
 	default:
 		return false
 	}
+}
+
+// stopDisconnected stops the sandboxes of an external runtime if the pod network has been removed under them, as by `skiff killall`.
+// In CRI-O, a sandbox has no process that would have been killed, so it stays ready, and its pod would restart without a network.
+func stopDisconnected(ctx context.Context, runtime cri.Runtime, network cni.Config) error {
+	if _, err := os.Stat(network.StateDir); !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	sandboxes, err := readySandboxes(ctx, runtime, nil)
+	for _, s := range sandboxes {
+		_, failed := runtime.StopPodSandbox(ctx, &runtimeapi.StopPodSandboxRequest{PodSandboxId: s.Id})
+		err = errors.Join(err, failed)
+	}
+	return err
 }
 
 // runExternal looks after the pod network until ctx is done, once the runtime has got it.

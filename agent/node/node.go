@@ -330,7 +330,10 @@ func (n *Node) reclaimNetwork(ctx context.Context, rt *Runtime) error {
 		valid[i] = cni.Attachment{ContainerID: s.Id, IfName: containerd.PodLink}
 	}
 	cfg := n.cniConfig(nil, 0)
-	return errors.Join(cfg.GC(valid), cfg.ReserveHostPorts())
+	if rt.daemon == nil {
+		err = stopDisconnected(ctx, rt.Runtime, cfg)
+	}
+	return errors.Join(err, cfg.GC(valid), cfg.ReserveHostPorts())
 }
 
 // runDaemon serves and imports images of the embedded runtime until ctx is done or the runtime
