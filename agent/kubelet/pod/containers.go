@@ -26,13 +26,7 @@ func (w *worker) syncContainers(sandbox string) {
 	initialized, first := w.syncInit(sandbox)
 	start = append(start, first...)
 	if initialized {
-		for i := range w.pod.Spec.Containers {
-			c := &w.pod.Spec.Containers[i]
-			now := w.runtime.latest(c.Name)
-			if w.killIfNeeded(c, now) && w.shouldStart(c, now) {
-				start = append(start, c)
-			}
-		}
+		start = append(start, w.syncMain(sandbox)...)
 	}
 	for _, c := range start {
 		if w.kills[c.Name] != nil || !w.retryDue(opStart+c.Name) {
@@ -44,6 +38,22 @@ func (w *worker) syncContainers(sandbox string) {
 		w.beginStart(c, sandbox)
 		return
 	}
+}
+
+// syncMain returns the main containers to start now. Each gets its first turn before one that has exited gets another.
+func (w *worker) syncMain(sandbox string) []*corev1.Container {
+	var first, again []*corev1.Container
+	for i := range w.pod.Spec.Containers {
+		c := &w.pod.Spec.Containers[i]
+		switch now := w.runtime.latest(c.Name); {
+		case !w.killIfNeeded(c, now) || !w.shouldStart(c, now):
+		case now != nil && now.sandbox == sandbox && now.State == stateExited:
+			again = append(again, c)
+		default:
+			first = append(first, c)
+		}
+	}
+	return append(first, again...)
 }
 
 // syncInit reports whether all init containers have completed, and returns those to start now.
