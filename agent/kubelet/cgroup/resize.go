@@ -3,6 +3,7 @@ package cgroup
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
@@ -35,7 +36,20 @@ func (m *Manager) GrowPod(pod *corev1.Pod, qos corev1.PodQOSClass) error {
 // a quota below that of a child.
 func (m *Manager) ResizePod(pod *corev1.Pod, qos corev1.PodQOSClass) error {
 	cg, want := m.PodPath(pod.UID, qos), m.podResources(pod, qos)
+	if !m.unified {
+		m.liftUnusedQuotas(cg)
+	}
 	return errors.Join(m.apply(cg, Resources{CPUShares: want.CPUShares}), m.setQuota(cg, want.CPUQuota), m.setMemory(cg, want.Memory))
+}
+
+// liftUnusedQuotas removes the quotas of containers that have exited. CRI-O keeps their cgroups.
+func (m *Manager) liftUnusedQuotas(pod string) {
+	entries, _ := os.ReadDir(m.Dir("cpu", pod)) // then there are none
+	for _, e := range entries {
+		if e.IsDir() && len(m.Processes(pod, e.Name())) == 0 {
+			_ = m.setQuota(pod+"/"+e.Name(), 0) // it may be gone by now
+		}
+	}
 }
 
 // LimitPods sets the limit for the memory of all pods together, in bytes.

@@ -1,6 +1,7 @@
 package cgroup
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -45,5 +46,17 @@ func TestResizeLegacy(t *testing.T) {
 
 	r.Limits[corev1.ResourceCPU], r.Limits[corev1.ResourceMemory] = resource.MustParse("1"), resource.MustParse("0")
 	step(m.GrowPod, "1024 250000 -1")
+	children := map[string]map[string]string{"crio-exited": {"cpu.cfs_quota_us": "200000"}, "crio-running": {"cpu.cfs_quota_us": "100000", "cgroup.procs": "7"}}
+	dir := m.Dir("cpu", m.PodPath(pod.UID, qos))
+	for child, files := range children {
+		for name, text := range files {
+			if err := errors.Join(os.MkdirAll(filepath.Join(dir, child), 0o755), os.WriteFile(filepath.Join(dir, child, name), []byte(text), 0o644)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
 	step(m.ResizePod, "1024 150000 -1")
+	if got := read(t, dir, "crio-exited/cpu.cfs_quota_us") + " " + read(t, dir, "crio-running/cpu.cfs_quota_us"); got != "-1 100000" {
+		t.Errorf("an exited and a running container have the quotas %s", got)
+	}
 }

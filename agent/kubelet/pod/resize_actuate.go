@@ -89,9 +89,11 @@ func (a *actuation) updateContainers(ctx context.Context) error {
 func (a *actuation) update(ctx context.Context, u containerUpdate, to compute) error {
 	c := *u.container
 	c.Resources = to.applyTo(c.Resources)
-	_, err := a.m.cfg.Runtime.UpdateContainerResources(ctx, &runtimeapi.UpdateContainerResourcesRequest{
-		ContainerId: u.id, Linux: a.m.cfg.Node.ResizedResources(a.pod, &c),
-	})
+	r := a.m.cfg.Node.ResizedResources(a.pod, &c)
+	if u.from.Memory.Limit == 0 {
+		r.MemoryLimitInBytes = max(r.MemoryLimitInBytes, 0) // there is none to lift, and CRI-O refuses -1
+	}
+	_, err := a.m.cfg.Runtime.UpdateContainerResources(ctx, &runtimeapi.UpdateContainerResourcesRequest{ContainerId: u.id, Linux: r})
 	if err != nil && !isNotFound(err) {
 		return fmt.Errorf("cannot update the resources of container %q: %w", c.Name, err)
 	}
