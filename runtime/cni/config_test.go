@@ -67,6 +67,20 @@ func TestMarshalRefuses(t *testing.T) {
 }
 
 // FuzzNetConf checks that an accepted configuration has valid ranges.
+// TestParseForDel checks a configuration of which Multus has only left the standard fields.
+func TestParseForDel(t *testing.T) {
+	for _, dir := range []string{"/var/lib/skiff", "/srv/x"} {
+		want := ConfigFor(dir, nil, 0)
+		got, err := ParseForDel([]byte(`{"type": "skiff-cni", "name": "` + want.Network + `"}`))
+		if err != nil || got.Bridge != want.Bridge || got.Table != want.Table || got.StateDir != want.StateDir {
+			t.Errorf("%s: got %+v, %v", dir, got, err)
+		}
+	}
+	if _, err := ParseForDel([]byte(`{"type": "skiff-cni", "name": "other"}`)); err == nil {
+		t.Error("an unknown network is accepted")
+	}
+}
+
 func FuzzNetConf(f *testing.F) {
 	f.Add([]byte(`{"cniVersion":"1.0.0","name":"pods","type":"skiff-cni","bridge":"skiff0","stateDir":"/s","table":"t","mtu":1450,"ranges":[{"subnet":"10.42.0.0/24"}]}`))
 	f.Add([]byte(`{"name":"pods","bridge":"b","stateDir":"/s","table":"t","ranges":[{"subnet":"fd00::/64","gateway":"fd00::1"},{"subnet":"10.0.0.0/30"}],"runtimeConfig":{"portMappings":[{"hostPort":80}]}}`))

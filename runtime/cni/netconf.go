@@ -10,6 +10,7 @@ import (
 	"skiff/runtime/cni/attach"
 	"skiff/runtime/cni/hostport"
 	"skiff/runtime/cni/ipam"
+	"skiff/runtime/instance"
 )
 
 // PluginType is the plugin's name in network configurations, and the name of its executable.
@@ -69,6 +70,22 @@ func ParseNetConf(data []byte) (*NetConf, []ipam.Range, error) {
 		return nil, nil, types.NewError(types.ErrInvalidNetworkConfig, fmt.Sprintf("network %q: %v", c.Name, err), "")
 	}
 	return c, ranges, nil
+}
+
+// ParseForDel returns what is needed to remove an attachment. Multus 4.3 only passes the standard fields to DEL; then the
+// rest follows from the network's name.
+func ParseForDel(data []byte) (Config, error) {
+	var c NetConf
+	if json.Unmarshal(data, &c) == nil && c.Bridge == "" {
+		if in := instance.Of(instance.DefaultDataDir); c.Name == in.Network() {
+			return ConfigForInstance(in), nil
+		}
+		if in, ok := instance.OfBridge(c.Name); ok { // other instances have one name for both
+			return ConfigForInstance(in), nil
+		}
+	}
+	_, _, err := ParseNetConf(data)
+	return Config{Bridge: c.Bridge, Table: c.Table, StateDir: c.StateDir}, err
 }
 
 // MaskOf returns the length of the mask for the addresses of a subnet.

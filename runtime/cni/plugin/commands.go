@@ -59,7 +59,7 @@ func podUID(args string) string {
 }
 
 func del(args *skel.CmdArgs) error {
-	conf, _, err := cni.ParseNetConf(args.StdinData)
+	conf, err := cni.ParseForDel(args.StdinData)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func del(args *skel.CmdArgs) error {
 		return ioError(err)
 	}
 	defer store.Close()
-	return cni.Config{Bridge: conf.Bridge, Table: conf.Table}.Detach(store, ipam.Owner{ContainerID: args.ContainerID, IfName: args.IfName})
+	return conf.Detach(store, ipam.Owner{ContainerID: args.ContainerID, IfName: args.IfName})
 }
 
 func check(args *skel.CmdArgs) error {
