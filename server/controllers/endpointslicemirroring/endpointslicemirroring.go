@@ -28,8 +28,6 @@ const (
 	// were used for leader election.
 	labelSkip        = "endpointslice.kubernetes.io/skip-mirror"
 	annotationLeader = "control-plane.alpha.kubernetes.io/leader"
-	// labelManagedBy marks Endpoints that a controller computed from a selector.
-	labelManagedBy = "endpoints.kubernetes.io/managed-by"
 )
 
 // New returns the controller. A service and its Endpoints have the same key.
@@ -93,7 +91,7 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 
 func mirrored(ep *corev1.Endpoints) bool {
 	_, leader := ep.Annotations[annotationLeader]
-	return ep.DeletionTimestamp == nil && ep.Labels[labelSkip] != "true" && ep.Labels[labelManagedBy] == "" && !leader
+	return ep.DeletionTimestamp == nil && ep.Labels[labelSkip] != "true" && !leader
 }
 
 // apply creates, updates and deletes slices to match want. It updates a slice if the address type
