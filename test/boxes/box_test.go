@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"skiff/test/boxes/machine"
 	"skiff/test/image"
 )
 
@@ -27,42 +29,42 @@ const (
 
 // box is a machine with a server.
 type box struct {
-	*machine
+	*machine.Machine
+	t      *testing.T
 	client kubernetes.Interface
 }
 
-// files returns what a user copies to a box: the executable, and an image.
-func (m model) files(t *testing.T) map[string][]byte {
+// filesFor returns what a user copies to a box: the executable, and an image.
+func filesFor(t *testing.T, m machine.Model) map[string][]byte {
 	dist := os.Getenv("SKIFF_DIST")
 	if dist == "" {
 		t.Skip("make test-boxes runs this test")
 	}
-	archive, err := image.Image{Name: busyboxImage, Arch: m.arch, Files: []image.File{
-		{Name: "bin/"}, {Name: "tmp/"}, {Name: "bin/busybox", Mode: 0o755, Data: read(t, m.build(t)+"/root/bin/busybox")}, {Name: "bin/sh", Link: "busybox"},
+	archive, err := image.Image{Name: busyboxImage, Arch: m.Arch, Files: []image.File{
+		{Name: "bin/"}, {Name: "tmp/"}, {Name: "bin/busybox", Mode: 0o755, Data: read(t, m.Build(t)+"/root/bin/busybox")}, {Name: "bin/sh", Link: "busybox"},
 	}}.Archive()
 	check(t, err)
-	return map[string][]byte{"root/bin/skiff": read(t, filepath.Join(dist, "skiff-"+m.arch)), "root/busybox.tar": archive}
+	return map[string][]byte{"root/bin/skiff": read(t, filepath.Join(dist, "skiff-"+m.Arch)), "root/busybox.tar": archive}
 }
 
 // newBox returns a box that runs web servers behind a Service.
-func newBox(t *testing.T, of model) *box {
-	m := newMachine(t, of, of.files(t))
-	t.Log(m.run("time bin/skiff install"))
-	return serveWeb(m)
+func newBox(t *testing.T, of machine.Model) *box {
+	m := machine.New(t, of, filesFor(t, of))
+	t.Log(m.Run("time bin/skiff install"))
+	return serveWeb(t, m)
 }
 
 // serveWeb runs the web servers on a machine with Skiff. Each answers with its pod's name.
-func serveWeb(m *machine) *box {
-	t := m.t
-	m.run("skiff images import busybox.tar")
-	cfg, err := clientcmd.RESTConfigFromKubeConfig([]byte(m.run("cat /etc/skiff/kubeconfig.yaml")))
+func serveWeb(t *testing.T, m *machine.Machine) *box {
+	m.Run("skiff images import busybox.tar")
+	cfg, err := clientcmd.RESTConfigFromKubeConfig([]byte(m.Run("cat /etc/skiff/kubeconfig.yaml")))
 	check(t, err)
-	cfg.Host, cfg.Timeout, cfg.QPS = "https://"+m.ports[apiPort], time.Minute, -1
-	b := &box{m, kubernetes.NewForConfigOrDie(cfg)}
+	cfg.Host, cfg.Timeout, cfg.QPS = "https://"+m.Ports[machine.APIPort], time.Minute, -1
+	b := &box{m, t, kubernetes.NewForConfigOrDie(cfg)}
 
 	meta := metav1.ObjectMeta{Name: "web", Labels: map[string]string{"app": "web"}}
 	_, err = b.client.CoreV1().Services("default").Create(t.Context(), &corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{
-		Type: corev1.ServiceTypeNodePort, Selector: meta.Labels, Ports: []corev1.ServicePort{{Port: 80, NodePort: nodePort}},
+		Type: corev1.ServiceTypeNodePort, Selector: meta.Labels, Ports: []corev1.ServicePort{{Port: 80, NodePort: machine.NodePort}},
 	}}, metav1.CreateOptions{})
 	check(t, err)
 	_, err = b.client.AppsV1().Deployments("default").Create(t.Context(), &appsv1.Deployment{ObjectMeta: meta, Spec: appsv1.DeploymentSpec{
@@ -81,7 +83,7 @@ func shellPod(script string) corev1.PodSpec {
 // askWeb returns the name of the pod that answers a request to the Service.
 func (b *box) askWeb() (string, error) {
 	client := http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Get("http://" + b.ports[nodePort] + "/hostname")
+	resp, err := client.Get("http://" + b.Ports[machine.NodePort] + "/hostname")
 	if err != nil {
 		return "", err
 	}
@@ -94,7 +96,7 @@ func (b *box) askWeb() (string, error) {
 func (b *box) awaitWeb() (pods []corev1.Pod) {
 	b.t.Helper()
 	answered := map[string]bool{}
-	b.eventually("the web servers", func() error {
+	b.Eventually("the web servers", func() error {
 		list, err := b.client.CoreV1().Pods("default").List(b.t.Context(), metav1.ListOptions{LabelSelector: "app=web"})
 		if err != nil {
 			return err
@@ -128,7 +130,32 @@ func isNotReady(p corev1.Pod) bool {
 // expectNoOOMKill checks that the kernel has not had to kill anything since the boot.
 func (b *box) expectNoOOMKill() {
 	b.t.Helper()
-	if kills := b.run("dmesg | grep 'Killed process' || true"); kills != "" {
+	if kills := b.Run("dmesg | grep 'Killed process' || true"); kills != "" {
 		b.t.Errorf("the kernel ran out of memory:\n%s", kills)
+	}
+}
+
+func output(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	cmd := exec.Command(name, args...)
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v", cmd, err)
+	}
+	return string(out)
+}
+
+func read(t *testing.T, name string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(name)
+	check(t, err)
+	return data
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -2,6 +2,4 @@
 // other architectures, little memory, a slow disk, reboots and power cuts. scripts/box builds what they boot from.
 //
 //	make test-boxes TEST=TestLife/arm64
-//
-// A box has one CPU. It cannot open connections; the tests reach a shell, the API and one node port through ports on loopback.
 package boxes

@@ -11,6 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
+
+	"skiff/test/boxes/machine"
 )
 
 const takesMemory = `awk 'BEGIN { s = sprintf("%1000000s", ""); for (;;) { a[n++] = s n; system("usleep 200000") } }'`
@@ -18,10 +20,10 @@ const takesMemory = `awk 'BEGIN { s = sprintf("%1000000s", ""); for (;;) { a[n++
 // TestGreed runs pods without limits that take all of something.
 func TestGreed(t *testing.T) {
 	const forAWhile = "; sleep 30"
-	for name, of := range map[string]model{
-		"v2":   {arch: "arm64", kernel: commonKernel, megabytes: 256},
-		"slow": {arch: "arm64", kernel: commonKernel, megabytes: 256, iops: 100},
-		"v1":   {arch: "arm64", kernel: oldestKernel, megabytes: 256, cgroupV1: true},
+	for name, of := range map[string]machine.Model{
+		"v2":   {Arch: "arm64", Kernel: machine.CommonKernel, Megabytes: 256},
+		"slow": {Arch: "arm64", Kernel: machine.CommonKernel, Megabytes: 256, IOPS: 100},
+		"v1":   {Arch: "arm64", Kernel: machine.OldestKernel, Megabytes: 256, CgroupV1: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -77,7 +79,7 @@ func (b *box) endure(pod *corev1.Pod, end func(corev1.PodStatus) bool) {
 	pod.Spec.RestartPolicy, pod.Spec.Tolerations = corev1.RestartPolicyNever, []corev1.Toleration{{Operator: corev1.TolerationOpExists}}
 	_, err := pods.Create(ctx, pod, metav1.CreateOptions{})
 	check(t, err)
-	b.eventually("the pod "+pod.Name, func() error {
+	b.Eventually("the pod "+pod.Name, func() error {
 		now, err := pods.Get(ctx, pod.Name, metav1.GetOptions{})
 		if err != nil || now.Status.Phase != corev1.PodFailed && now.Status.Phase != corev1.PodSucceeded {
 			return fmt.Errorf("it has not ended (%v)", err)

@@ -11,48 +11,49 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/test/boxes/machine"
 	"skiff/test/install/testrelease"
 )
 
 // TestLife runs the tutorial and ten more pods, which must all be back after a reboot and after a power cut.
 func TestLife(t *testing.T) {
-	for name, of := range map[string]model{
-		"arm64":   {arch: "arm64", kernel: commonKernel, megabytes: 256, iops: 100},
-		"armv7":   {arch: "arm", kernel: oldestKernel, megabytes: 256, cgroupV1: true},
-		"systemd": {arch: runtime.GOARCH, kernel: newestKernel, megabytes: 512, systemd: true, options: "mitigations=off"},
+	for name, of := range map[string]machine.Model{
+		"arm64":   {Arch: "arm64", Kernel: machine.CommonKernel, Megabytes: 256, IOPS: 100},
+		"armv7":   {Arch: "arm", Kernel: machine.OldestKernel, Megabytes: 256, CgroupV1: true},
+		"systemd": {Arch: runtime.GOARCH, Kernel: machine.NewestKernel, Megabytes: 512, Systemd: true, Options: "mitigations=off"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			files := of.files(t)
-			files["root/bin/example/any/images.tar.gz"] = read(t, "../../bin/example/"+of.arch+"/images.tar.gz")
+			files := filesFor(t, of)
+			files["root/bin/example/any/images.tar.gz"] = read(t, "../../bin/example/"+of.Arch+"/images.tar.gz")
 			install := "bin/skiff install"
-			if of.systemd {
+			if of.Systemd {
 				install = publish(t, files)
 			}
-			m := newMachine(t, of, files)
-			t.Log(m.run("uname -rm; grep MemTotal /proc/meminfo"))
-			empty := m.shutDown()
-			m.boot()
+			m := machine.New(t, of, files)
+			t.Log(m.Run("uname -rm; grep MemTotal /proc/meminfo"))
+			empty := m.ShutDown()
+			m.Boot()
 			for _, step := range tutorial(t) {
-				m.run(strings.NewReplacer("ADDRESS", address, "bin/skiff install", install).Replace(step))
+				m.Run(strings.NewReplacer("ADDRESS", machine.Address, "bin/skiff install", install).Replace(step))
 			}
-			b := serveWeb(m)
-			if of.systemd {
-				b.run("skiff kubectl exec deployment/web -- busybox cat /proc/1/attr/current | grep '(enforce)'")
+			b := serveWeb(t, m)
+			if of.Systemd {
+				b.Run("skiff kubectl exec deployment/web -- busybox cat /proc/1/attr/current | grep '(enforce)'")
 			}
 			b.expectNoOOMKill()
 
-			t.Logf("the shutdown took %.1f s, and %.1f s without Skiff", b.shutDown().Seconds(), empty.Seconds())
-			b.boot()
+			t.Logf("the shutdown took %.1f s, and %.1f s without Skiff", b.ShutDown().Seconds(), empty.Seconds())
+			b.Boot()
 			for _, p := range b.awaitWeb() {
 				if last := p.Status.ContainerStatuses[0].LastTerminationState.Terminated; last == nil || last.Reason != "NodeShutdown" {
 					t.Errorf("%s was not stopped gracefully: %v", p.Name, last)
 				}
 			}
-			b.cutPower()
-			b.boot()
+			b.CutPower()
+			b.Boot()
 			b.awaitWeb()
-			b.run("curl -K curlrc https://notes.home.arpa/keys/todo | grep 'buy milk'")
+			b.Run("curl -K curlrc https://notes.home.arpa/keys/todo | grep 'buy milk'")
 			b.expectNoOOMKill()
 		})
 	}
@@ -83,20 +84,20 @@ func publish(t *testing.T, files map[string][]byte) string {
 // TestSmallest runs ten pods on the smallest box that Skiff is made for.
 func TestSmallest(t *testing.T) {
 	t.Parallel()
-	b := newBox(t, model{arch: "arm64", kernel: commonKernel, megabytes: 128})
+	b := newBox(t, machine.Model{Arch: "arm64", Kernel: machine.CommonKernel, Megabytes: 128})
 	b.expectNoOOMKill()
-	b.cutPower()
-	b.boot()
+	b.CutPower()
+	b.Boot()
 	b.awaitWeb()
 	b.expectNoOOMKill()
-	t.Log(b.run("grep -E '^(MemTotal|MemAvailable|AnonPages|Slab)' /proc/meminfo"))
+	t.Log(b.Run("grep -E '^(MemTotal|MemAvailable|AnonPages|Slab)' /proc/meminfo"))
 }
 
 // TestWithoutMemoryCgroup boots as Raspberry Pi OS does.
 func TestWithoutMemoryCgroup(t *testing.T) {
 	t.Parallel()
-	b := newBox(t, model{arch: "arm64", kernel: commonKernel, megabytes: 256, options: "cgroup_disable=memory"})
-	b.run("{ skiff status || true; } | grep cgroup_enable=memory")
+	b := newBox(t, machine.Model{Arch: "arm64", Kernel: machine.CommonKernel, Megabytes: 256, Options: "cgroup_disable=memory"})
+	b.Run("{ skiff status || true; } | grep cgroup_enable=memory")
 	limited := shellPod(takesMemory)
 	limited.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("10Mi")}
 	b.endure(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "limited"}, Spec: limited}, isEvicted)
