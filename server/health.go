@@ -35,6 +35,7 @@ func (cp *controlPlane) makeHealth(rights authorizer.UnconditionalAuthorizer) {
 		Peers: &http.Transport{DialTLSContext: cp.dialPeer, IdleConnTimeout: time.Minute},
 		Store: s.Keys.Store(), Raw: s.Store, Registry: func() *registry.Registry { return cp.api.Registry() }, Informers: cp.informers,
 		RouteWarnings: cp.routeWarnings.List, NameWarnings: cp.nameWarnings.List, Authorizer: rights, Record: cp.history.Record,
+		OtherPolicyEngine: cp.cfg.Disabled.NetworkPolicy,
 		Checks: []*problems.Check{
 			{What: "volumes", Keys: []string{"persistentvolumes/", "persistentvolumeclaims/", "nodes/"}, Run: cp.volumeAdmin().Check},
 			{What: "manifests", Keys: []string{manifests.ProblemsKey}, Run: cp.files.Check},

@@ -52,6 +52,8 @@ type Config struct {
 	// NameWarnings returns those about DNS settings and names in the LAN.
 	NameWarnings func() []corev1.Event
 	Checks       []*Check
+	// OtherPolicyEngine is set if Skiff does not enforce NetworkPolicies.
+	OtherPolicyEngine bool
 
 	Authorizer authorizer.UnconditionalAuthorizer
 	Record     func(history.Entry)
@@ -156,6 +158,7 @@ func (e *Engine) askLeader(ctx context.Context, address string, q query) *health
 
 func (e *Engine) evaluate(ctx context.Context, servers []store.Server, q query) (*health.Report, time.Duration) {
 	c := &rules.Cluster{Self: e.Self, Servers: servers, Connected: e.Connected(), RouteWarnings: e.RouteWarnings(), NameWarnings: e.NameWarnings()}
+	c.OtherPolicyEngine = e.OtherPolicyEngine
 	if c.Leader() != "" {
 		e.runChecks(ctx, c, q.maxAge == 0)
 	}

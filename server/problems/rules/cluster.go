@@ -39,6 +39,8 @@ type Cluster struct {
 	RouteWarnings []corev1.Event
 	// NameWarnings are likewise those about DNS settings and names in the LAN.
 	NameWarnings []corev1.Event
+	// OtherPolicyEngine is set if Skiff does not enforce NetworkPolicies.
+	OtherPolicyEngine bool
 	// Warning returns the latest warning about an object, or a zero event.
 	Warning func(metav1.Object) corev1.Event `json:"-"`
 

@@ -31,8 +31,9 @@ type isolation struct {
 }
 
 // policies finds the backends of routes that NetworkPolicies close to the ingress proxy. It does not compare ports.
+// To another engine the proxy is a program of the node, and each has its own rules for those.
 func policies(c *Cluster) {
-	if len(c.NetworkPolicies) == 0 {
+	if len(c.NetworkPolicies) == 0 || c.OtherPolicyEngine {
 		return
 	}
 	addresses, sources := c.proxyEndpoints()
