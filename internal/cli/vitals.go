@@ -23,11 +23,10 @@ import (
 
 // newVitals returns the monitor of this process's box. It must be called before the process publishes its state.
 func newVitals(c *cli.Context, as datadir.Role, box check.Box) *vitals.Monitor {
-	earlier, err := runstate.Read(instance.Of(box.DataDir).RunDir())
 	args, _ := c.App.Metadata[argumentsKey].([]string)
 	config := &configWatch{path: c.String(flagConfig), inUse: configOf(c), check: func() error { return checkConfig(as, args) }}
 	return &vitals.Monitor{
-		DataDir: box.DataDir, VolumeDirs: box.VolumeDirs, Booted: earlier == nil && err == nil || earlier != nil && earlier.Phase == runstate.Failed && earlier.URL == "",
+		DataDir: box.DataDir, VolumeDirs: box.VolumeDirs, Booted: runstate.FirstSinceBoot(instance.Of(box.DataDir).RunDir()),
 		Checks: []vitals.Check{config.problems, status.WatchBox(box)},
 	}
 }

@@ -242,3 +242,22 @@ func TestUnwritable(t *testing.T) {
 		t.Errorf("state %v, %v", s, err)
 	}
 }
+
+func TestFirstSinceBoot(t *testing.T) {
+	dir := t.TempDir()
+	expect := func(after string, want bool) {
+		t.Helper()
+		if got := runstate.FirstSinceBoot(dir); got != want {
+			t.Errorf("after %s: got %t", after, got)
+		}
+	}
+	expect("a boot", true)
+	other(t, dir)()
+	expect("a start that has failed", true)
+	other(t, dir, "READY=yes")()
+	expect("a process that was ready", false)
+	if err := runstate.Reset(dir); err != nil {
+		t.Fatal(err)
+	}
+	expect("an installation", false)
+}

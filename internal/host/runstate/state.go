@@ -119,6 +119,16 @@ func Reset(dir string) error {
 	return atomicfile.Remove(stateFile(dir))
 }
 
+// FirstSinceBoot reports whether the next process is the first since the box has booted. One that has failed
+// before it was ready does not count.
+func FirstSinceBoot(dir string) bool {
+	if s, _ := Read(dir); s != nil {
+		return s.Phase == Failed && s.URL == ""
+	}
+	_, err := os.Stat(lockFile(dir)) // it outlasts Reset
+	return errors.Is(err, fs.ErrNotExist)
+}
+
 func disappeared(pid int) string {
 	return fmt.Sprintf("process %d was killed or crashed; its log, or the kernel's if memory was short, says why", pid)
 }
