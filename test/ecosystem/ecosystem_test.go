@@ -63,6 +63,10 @@ func TestEcosystem(t *testing.T) {
 var versions = map[string][]string{"kubectl": {"1.36", "1.38"}}
 
 func run(t *testing.T, file, version string) {
+	if needsKernel[strings.TrimSuffix(filepath.Base(file), ".txtar")] {
+		runInMachine(t, file) // alone, because emulation takes both cores
+		return
+	}
 	t.Parallel()
 	lan := host.NewNetwork(t)
 	neighbour := host.New(t, host.Config{Network: lan})

@@ -33,6 +33,12 @@ import (
 //	-entrypoint PATH      run this instead of the first program
 //	-serve                serve the image from a registry instead of importing it; see box.serveImage
 func (b *box) image(ts *testscript.TestScript, args []string) {
+	path := ts.MkAbs("image.tar")
+	ts.Check(os.WriteFile(path, imageArchive(ts, args), 0o600))
+	b.Import(path)
+}
+
+func imageArchive(ts *testscript.TestScript, args []string) []byte {
 	img := &layer{image.Image{Arch: runtime.GOARCH, Files: []image.File{{Name: "tmp/", Mode: 0o1777}}}}
 	flags := flag.NewFlagSet("image", flag.ContinueOnError)
 	flags.StringVar(&img.User, "user", "65534:65534", "")
@@ -73,9 +79,7 @@ func (b *box) image(ts *testscript.TestScript, args []string) {
 	}
 	archive, err := img.Archive()
 	ts.Check(err)
-	path := ts.MkAbs("image.tar")
-	ts.Check(os.WriteFile(path, archive, 0o600))
-	b.Import(path)
+	return archive
 }
 
 // layer is an image whose files are being collected. A later file replaces an earlier one.
