@@ -90,6 +90,9 @@ type Runtime struct {
 // OpenRuntime starts the embedded containerd, or connects to the external runtime. It needs no
 // information about the cluster, so it can run while the API server starts.
 func OpenRuntime(cfg Config) (*Runtime, error) {
+	if err := checkSameRuntime(cfg); err != nil {
+		return nil, err
+	}
 	if cfg.RuntimeEndpoint != "" {
 		conn, err := external.Open(cfg.RuntimeEndpoint, cfg.DataDir, cfg.CNI.Conf, cfg.CNI.Bin)
 		if err != nil {

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"skiff/runtime/instance"
 )
 
 const cgroupMount = "/sys/fs/cgroup"
@@ -89,6 +91,13 @@ func (c *PurgeConfig) cgroups() ([]string, error) {
 	return slices.DeleteFunc(dirs, func(dir string) bool {
 		return !slices.ContainsFunc(strings.Split(dir, "/"), func(name string) bool { return pods[name] })
 	}), nil
+}
+
+// HasContainers reports whether any process runs in the pods of a data directory, whichever runtime has started it.
+func HasContainers(dataDir string) bool {
+	c := PurgeConfig{CgroupParent: instance.Of(dataDir).CgroupParent(), Shared: true, Volumes: []string{filepath.Join(dataDir, "pods")}}
+	pids, _ := processesIn(c.cgroups) // without cgroups, nothing is known
+	return len(pids) > 0
 }
 
 // killCgroups kills all processes in the cgroups that list returns.
