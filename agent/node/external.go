@@ -70,7 +70,7 @@ func (n *Node) runtimeProblems() (list []health.Problem) {
 	}
 	if file := rt.OtherNetwork(); file != "" {
 		list = append(list, health.Warning.Problem("RuntimeHasOtherNetwork", "the container runtime of node "+name+" does not use Skiff's pod network, so its pods may be unreachable from other nodes",
-			"remove the other network's configuration there and recreate the pods, or restart the servers with --disable pod-network").Quoting(file))
+			"remove the other network's configuration there and reboot the box, or restart the servers with --disable pod-network").Quoting(file))
 	}
 	return list
 }

@@ -82,9 +82,10 @@ func boxOfServer(c *cli.Context, cfg *server.Config) check.Box {
 	box := check.Box{
 		DataDir: cfg.DataDir, Role: datadir.Server, Overlay: cfg.ActiveOverlay(), Built: version.Built(), Address: cfg.Address, Interface: cfg.Node.Interface,
 		Node: !cfg.DisableAgent, DNS: !cfg.DisableAgent && !cfg.Disabled.DNS, VolumeDirs: cfg.Node.Volumes.OtherDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
-		Ports:  []check.Port{{At: netip.AddrPortFrom(cfg.BindAddress, uint16(cfg.HTTPSPort)), Or: "choose another --https-port"}},
-		Own:    map[string][]netip.Addr{originOf(c, "node-ip"): cfg.NodeIPs, originOf(c, "bind-address"): {cfg.BindAddress}},
-		Ranges: node.Ranges(string(cfg.ActiveOverlay()), cfg.ClusterCIDRs, cfg.ServiceCIDRs),
+		RuntimeEndpoint: cfg.Node.ContainerRuntimeEndpoint,
+		Ports:           []check.Port{{At: netip.AddrPortFrom(cfg.BindAddress, uint16(cfg.HTTPSPort)), Or: "choose another --https-port"}},
+		Own:             map[string][]netip.Addr{originOf(c, "node-ip"): cfg.NodeIPs, originOf(c, "bind-address"): {cfg.BindAddress}},
+		Ranges:          node.Ranges(string(cfg.ActiveOverlay()), cfg.ClusterCIDRs, cfg.ServiceCIDRs),
 	}
 	if box.Node {
 		box.Ports = append(box.Ports, nodePort(netip.IPv4Unspecified(), "run without a node (--disable-agent)"))
@@ -109,8 +110,9 @@ func boxOfAgent(c *cli.Context, cfg *agent.Config) check.Box {
 	return check.Box{
 		DataDir: cfg.DataDir, Role: datadir.Agent, Overlay: overlay.VXLAN, Built: version.Built(), Address: cfg.Address, Interface: cfg.Node.Interface,
 		Node: true, DNS: true, VolumeDirs: cfg.Node.Volumes.OtherDirs, Reserved: reservedCheck(&cfg.Node.Kubelet, cfg.DataDir),
-		Own:   map[string][]netip.Addr{originOf(c, "node-ip"): cfg.NodeIPs, originOf(c, "node-api-address"): {at}},
-		Ports: []check.Port{nodePort(at, "choose another --node-api-address")},
+		RuntimeEndpoint: cfg.Node.ContainerRuntimeEndpoint,
+		Own:             map[string][]netip.Addr{originOf(c, "node-ip"): cfg.NodeIPs, originOf(c, "node-api-address"): {at}},
+		Ports:           []check.Port{nodePort(at, "choose another --node-api-address")},
 		Server: func(ctx context.Context) (string, error) {
 			return join.CheckServer(ctx, cmp.Or(cfg.Server, agent.Server(cfg.DataDir)), cfg.Token)
 		},

@@ -100,7 +100,7 @@ func (b *badBox) agentNetworks(t *testing.T) {
 	b.two.Stop()
 	b.attach(t, b.two, "10.42.250.1/24")
 	refused(t, b.two.Run("skiff", "agent", "--server", b.node.URL(), "--token", b.node.Token()), 1,
-		`^skiff: cluster-cidr: 10\.42\.0\.0/16 overlaps 10\.42\.250\.0/24 of this box's link office, whose hosts would be unreachable; choose another --cluster-cidr for the cluster, or another network for the box$`)
+		`^skiff: cluster-cidr: 10\.42\.0\.0/16 overlaps 10\.42\.250\.0/24 of this box's link office, whose hosts would be unreachable; choose another --cluster-cidr for the cluster, or another network for the box; if .*, reboot instead$`)
 	b.untouched(t)
 	b.detach(t, b.two)
 	b.startAgent(t)

@@ -41,6 +41,7 @@ func TestOtherRuntime(t *testing.T) {
 		}
 		return nil
 	})
+	awaitMatch(t, agent, "container runtime +warn", "skiff", append([]string{"check"}, rt.Flags()...)...)
 	rt.Start()
 	agent.AwaitReady()
 	if r := agent.Run("skiff", "images", "list"); r.Code == 0 || !strings.Contains(r.Stderr, "in another container runtime") {
@@ -94,8 +95,11 @@ func TestOtherRuntime(t *testing.T) {
 		t.Error("the node has run without some of its rules against spoofing")
 	}
 
-	t.Log("the cluster switches to another pod network")
+	t.Log("a node does not change its runtime while containers run")
 	server.Stop()
+	refused(t, server.Run("skiff", append([]string{"server"}, rt.Flags()...)...), 1, "containers of the previous runtime still run")
+
+	t.Log("the cluster switches to another pod network")
 	server.Start("--disable", "pod-network", "--cni-conf-dir", t.TempDir())
 	awaitMatch(t, agent, "!skiff|skv", "ip", "link")
 	awaitMatch(t, agent, "!conflist", "ls", rt.ConfDir)

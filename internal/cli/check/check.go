@@ -99,6 +99,8 @@ type Box struct {
 	Node, DNS bool
 	// VolumeDirs are directories for volumes on other disks.
 	VolumeDirs []string
+	// RuntimeEndpoint is the socket of another container runtime, "" for the embedded one.
+	RuntimeEndpoint string
 	// Reserved, if not nil, returns why the box cannot keep the reserved resources free.
 	Reserved func() error
 	// Service is set if skiff will start whenever the box boots. Then there must be no other cluster's
@@ -153,6 +155,9 @@ func All(b Box) []Check {
 		return checks
 	}
 	checks = append(checks, Check{"volume directories", b.volumeDirs})
+	if b.RuntimeEndpoint != "" {
+		checks = append(checks, Check{"container runtime", b.runtime})
+	}
 	if b.Reserved != nil {
 		checks = append(checks, Check{"reserved resources", b.reserved})
 	}

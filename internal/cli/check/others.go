@@ -80,7 +80,7 @@ func (b Box) ranges(context.Context) Result {
 		return warn(err.Error(), "cannot list the box's networks")
 	}
 	if conflict != nil {
-		return fail(fmt.Sprintf("%s overlaps %s of %s", conflict.Range, conflict.Network, conflict.Link), "hosts there would be unreachable: choose another --"+conflict.Key)
+		return fail(fmt.Sprintf("%s overlaps %s of %s", conflict.Range, conflict.Network, conflict.Link), "hosts there would be unreachable: "+conflict.Advice())
 	}
 	var found []string
 	for _, list := range b.Ranges {

@@ -5,13 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"skiff/internal/cli/check"
 	"skiff/internal/files/datadir"
 	"skiff/internal/protocol/health"
 )
@@ -32,10 +33,13 @@ func cluster(ctx context.Context, o *Options, r *Report) []health.Problem {
 		return []health.Problem{unanswered(o, r, err)}
 	}
 	r.Cluster, r.Unknown = &report.Cluster, report.Unknown
-	if r.Role == datadir.Agent && r.Cluster.Nodes == 0 {
+	lost := slices.ContainsFunc(report.Problems, func(p health.Problem) bool { return p.Name == "NodeLost" })
+	if r.Role == datadir.Agent && (r.Cluster.Nodes == 0 || lost) {
 		if list := missingRuntime(o.Instance.Marker, r.Node); list != nil {
 			return list
 		}
+	}
+	if r.Role == datadir.Agent && r.Cluster.Nodes == 0 {
 		return []health.Problem{health.Critical.Problem("NodeDeleted", "the cluster has no node "+r.Node, "see the agent's log"+o.Instance.seeLog())}
 	}
 	for i, p := range report.Problems {
@@ -46,15 +50,9 @@ func cluster(ctx context.Context, o *Options, r *Report) []health.Problem {
 	return report.Problems
 }
 
-// missingRuntime explains why a node has not registered if nothing listens at its runtime's socket. Until it has, the cluster
-// takes no reports from it.
+// missingRuntime explains why a node has not registered, or does not report, if nothing listens at its runtime's socket.
 func missingRuntime(m *datadir.Marker, node string) []health.Problem {
-	if m == nil || m.RuntimeEndpoint == "" {
-		return nil
-	}
-	conn, err := net.DialTimeout("unix", strings.TrimPrefix(m.RuntimeEndpoint, "unix://"), time.Second)
-	if err == nil {
-		conn.Close()
+	if m == nil || m.RuntimeEndpoint == "" || check.DialRuntime(m.RuntimeEndpoint) == nil {
 		return nil
 	}
 	return down("ContainerRuntimeMissing", "node "+node+" is waiting for its container runtime at "+m.RuntimeEndpoint, "start the runtime, or correct container-runtime-endpoint")

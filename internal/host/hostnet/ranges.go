@@ -41,8 +41,16 @@ type Conflict struct {
 
 // Error implements error.
 func (c *Conflict) Error() string {
-	return fmt.Sprintf("%s: %s overlaps %s of this box's link %s, whose hosts would be unreachable; choose another --%s for the cluster, or another network for the box",
-		c.Key, c.Range, c.Network, c.Link, c.Key)
+	return fmt.Sprintf("%s: %s overlaps %s of this box's link %s, whose hosts would be unreachable; %s", c.Key, c.Range, c.Network, c.Link, c.Advice())
+}
+
+// Advice says what to do.
+func (c *Conflict) Advice() string {
+	advice := "choose another --" + c.Key + " for the cluster, or another network for the box"
+	if c.Key == "cluster-cidr" && c.Network.Bits() > c.Range.Bits() {
+		advice += "; if that is left from another pod network, reboot instead"
+	}
+	return advice
 }
 
 // FindConflict returns the first of the ranges, by key, that overlaps a network to which the box

@@ -26,8 +26,12 @@ func (m *Manager) Check(ctx context.Context) (health.Result, error) {
 		for _, servers := range s.Differences[key] {
 			groups = append(groups, strings.Join(servers, " and "))
 		}
-		r.Problems = append(r.Problems, health.Warning.Problem("SettingsDiffer", fmt.Sprintf("the setting %s is not the same on %s", key, strings.Join(groups, " as on ")),
-			"set it on every server, and restart them; until then, its effect depends on which server handles the request or is the leader").Of(key))
+		severity, risk := health.Warning, "its effect depends on which server handles the request or is the leader"
+		if key == "disable" {
+			severity, risk = health.Critical, "each election turns these parts on or off for all agents, which for pod-network stops their pods"
+		}
+		r.Problems = append(r.Problems, severity.Problem("SettingsDiffer", fmt.Sprintf("the setting %s is not the same on %s", key, strings.Join(groups, " as on ")),
+			"set it on every server, and restart them; until then, "+risk).Of(key))
 	}
 	return r, nil
 }
