@@ -33,17 +33,24 @@ import (
 //	-entrypoint PATH      run this instead of the first program
 //	-serve                serve the image from a registry instead of importing it; see box.serveImage
 func (b *box) image(ts *testscript.TestScript, args []string) {
+	img, serve := describedImage(ts, args)
+	if serve {
+		b.serveImage(ts, img)
+		return
+	}
+	archive, err := img.Archive()
+	ts.Check(err)
 	path := ts.MkAbs("image.tar")
-	ts.Check(os.WriteFile(path, imageArchive(ts, args), 0o600))
+	ts.Check(os.WriteFile(path, archive, 0o600))
 	b.Import(path)
 }
 
-func imageArchive(ts *testscript.TestScript, args []string) []byte {
+func describedImage(ts *testscript.TestScript, args []string) (_ image.Image, serve bool) {
 	img := &layer{image.Image{Arch: runtime.GOARCH, Files: []image.File{{Name: "tmp/", Mode: 0o1777}}}}
 	flags := flag.NewFlagSet("image", flag.ContinueOnError)
 	flags.StringVar(&img.User, "user", "65534:65534", "")
 	shell := flags.Bool("shell", false, "")
-	serve := flags.Bool("serve", false, "")
+	flags.BoolVar(&serve, "serve", false, "")
 	flags.Func("debian", "", img.addPackages)
 	flags.Func("copy", "", func(value string) error {
 		from, to, _ := strings.Cut(value, "=")
@@ -73,13 +80,7 @@ func imageArchive(ts *testscript.TestScript, args []string) []byte {
 		ts.Check(err)
 		img.Files = append(files[:len(files):len(files)], img.Files...)
 	}
-	if *serve {
-		b.serveImage(ts, img.Image)
-		return
-	}
-	archive, err := img.Archive()
-	ts.Check(err)
-	return archive
+	return img.Image, serve
 }
 
 // layer is an image whose files are being collected. A later file replaces an earlier one.

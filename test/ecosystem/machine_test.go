@@ -74,7 +74,10 @@ func (v *virtual) tool(ts *testscript.TestScript, args []string) {
 }
 
 func (v *virtual) image(ts *testscript.TestScript, args []string) {
-	v.files[fmt.Sprintf("root/images/%d.tar", len(v.files))] = imageArchive(ts, args)
+	img, _ := describedImage(ts, args)
+	archive, err := img.Archive()
+	ts.Check(err)
+	v.files[fmt.Sprintf("root/images/%d.tar", len(v.files))] = archive
 }
 
 func (v *virtual) boot(ts *testscript.TestScript, args []string) {

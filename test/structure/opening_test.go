@@ -28,7 +28,7 @@ var openers = map[string]string{
 	"it is the device of a persistent volume": `initiator.canOpen volume.fileSystem volume.deviceUsage`,
 	"Skiff or containerd makes the file, in a directory that pods do not get": `
 		containerd.reserveDiskSpace containerd.isFullForRoot containerd.startedFrom containerd.taskState containerd.readCheckpoint containerd.lockDir containerd.DataDirOf
-		containerd.fillSalvage containerd.restoreBlob containerd.removeDamagedID containerd.discard containerd.findDamagedBlob containerd.start
+		containerd.fillSalvage containerd.restoreBlob containerd.removeDamagedID containerd.discard containerd.findDamagedBlob containerd.prepareDirectories
 		containerd.removeCNICache containerd.syncNetwork containerd.chooseSnapshotter csi.eachStaged image.openPullRecords images.loadRecord iscsi.others
 		localvolume.readDisks localvolume.remember logs.compress pod.restoreResize userns.New userns.write volume.keep
 		tasks.writeJSON tasks.readJSON tasks.enterNew tasks.newInput tasks.hasWriters tasks.start tasks.reopen tasks.holdOutput tasks.open tasks.newTerminal`,
