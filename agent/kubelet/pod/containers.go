@@ -2,6 +2,7 @@ package pod
 
 import (
 	"fmt"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -13,7 +14,7 @@ import (
 // syncContainers starts the next container that should run in the sandbox, and kills containers
 // that must be restarted.
 func (w *worker) syncContainers(sandbox string) {
-	if w.syncRestartAll() {
+	if w.round.sandbox == sandbox && w.startFirst(w.round.rest, sandbox) || w.syncRestartAll() {
 		return
 	}
 	var start []*corev1.Container
@@ -26,34 +27,39 @@ func (w *worker) syncContainers(sandbox string) {
 	initialized, first := w.syncInit(sandbox)
 	start = append(start, first...)
 	if initialized {
-		start = append(start, w.syncMain(sandbox)...)
+		for i := range w.pod.Spec.Containers {
+			c := &w.pod.Spec.Containers[i]
+			now := w.runtime.latest(c.Name)
+			if w.killIfNeeded(c, now) && w.shouldStart(c, now) {
+				start = append(start, c)
+			}
+		}
 	}
+	var names []string
 	for _, c := range start {
-		if w.kills[c.Name] != nil || !w.retryDue(opStart+c.Name) {
-			continue
-		}
-		if w.inCrashLoopBackOff(c) {
-			continue
-		}
-		w.beginStart(c, sandbox)
-		return
+		names = append(names, c.Name)
 	}
+	w.startFirst(names, sandbox)
 }
 
-// syncMain returns the main containers to start now. Each gets its first turn before one that has exited gets another.
-func (w *worker) syncMain(sandbox string) []*corev1.Container {
-	var first, again []*corev1.Container
-	for i := range w.pod.Spec.Containers {
-		c := &w.pod.Spec.Containers[i]
-		switch now := w.runtime.latest(c.Name); {
-		case !w.killIfNeeded(c, now) || !w.shouldStart(c, now):
-		case now != nil && now.sandbox == sandbox && now.State == stateExited:
-			again = append(again, c)
-		default:
-			first = append(first, c)
+// round has the containers that are yet to get their first start in a sandbox. As with upstream's kubelet, those that were due
+// together all start before the exit of one has consequences.
+type round struct {
+	sandbox string
+	rest    []string
+}
+
+// startFirst starts the first of some containers that need not wait, and reports whether there is one.
+func (w *worker) startFirst(names []string, sandbox string) bool {
+	w.round = round{}
+	for i, name := range names {
+		if c := w.spec(name); c != nil && w.kills[name] == nil && w.retryDue(opStart+name) && !w.inCrashLoopBackOff(c) {
+			w.round = round{sandbox, slices.DeleteFunc(names[i+1:], func(name string) bool { return w.runtime.latestIn(sandbox, name) != nil })}
+			w.beginStart(c, sandbox)
+			return true
 		}
 	}
-	return append(first, again...)
+	return false
 }
 
 // syncInit reports whether all init containers have completed, and returns those to start now.

@@ -92,6 +92,7 @@ type worker struct {
 
 	trace startTrace
 	op    *operation
+	round round
 	kills map[string]*kill
 	// outdated maps container names to the instances that were stopped because their definition has changed.
 	outdated map[string]string
