@@ -14,6 +14,9 @@ var pullPath = regexp.MustCompile(`^/v2/(.+)/(manifests|blobs)/([^/]+)$`)
 // ServeHTTP answers the requests of a pull, so that the set can be a mirror of upstream's registry. Specs
 // with the pull policy Always need one.
 func (s Set) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/v2/" { // CRI-O asks first whether this is a registry
+		return
+	}
 	m := pullPath.FindStringSubmatch(r.URL.Path)
 	for tag, image := range s {
 		if m == nil || tag.RepositoryStr() != m[1] {
