@@ -131,3 +131,20 @@ func TestChainedPlugins(t *testing.T) {
 	must(t, os.Truncate(d.ownFile(), 10))
 	check(1450, "[skiff-cni]")
 }
+
+// TestEarlierRecord checks that an upgrade does not take Multus away from new pods, nor leave the copies behind.
+func TestEarlierRecord(t *testing.T) {
+	d := newDirs(t)
+	must(t, d.Publish())
+	plugin := filepath.Join(d.Bin[1], cni.PluginType)
+	must(t, os.WriteFile(string(d.copies()), fmt.Appendf(nil, `{"Config": %q, "Plugin": %q}`, d.published(), plugin), 0o600))
+	if !d.IsPublished() {
+		t.Error("the configuration is not published")
+	}
+	must(t, d.Unpublish())
+	for _, file := range []string{d.published(), plugin} {
+		if _, err := os.Stat(file); err == nil {
+			t.Errorf("%s is left", file)
+		}
+	}
+}

@@ -19,8 +19,14 @@ type Copies string
 
 // Paths returns the list, outer directories first.
 func (c Copies) Paths() (paths []string) {
-	_ = atomicfile.ReadJSON(string(c), &paths) // then none are known
-	return paths
+	if atomicfile.ReadJSON(string(c), &paths) == nil {
+		return paths
+	}
+	var earlier struct{ Config, Plugin string } // the form of an earlier version
+	if atomicfile.ReadJSON(string(c), &earlier) != nil || earlier.Config == "" || earlier.Plugin == "" {
+		return nil
+	}
+	return []string{earlier.Plugin, earlier.Config}
 }
 
 // record notes a file before it is created.
