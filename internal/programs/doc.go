@@ -6,6 +6,7 @@
 //	kubectl                         runs as `skiff kubectl`, and as Helm
 //	skiff-backup                    backs up, restores and copies volumes
 //	volume-fence                    stops the pods of a volume that another node may take over
+//	skiff-compose                   converts Compose files
 //	pause                           the program in the pause image
 //
 // scripts/payload builds them from the versions in go.mod, runc with the patches in runtime/runc, and writes them to

@@ -20,6 +20,7 @@ const (
 	Kubectl = "kubectl"
 	Backup  = "skiff-backup"
 	Fence   = "volume-fence"
+	Compose = "skiff-compose"
 	pause   = "pause"
 )
 
