@@ -98,6 +98,7 @@ func newApp(stdout, stderr io.Writer) *cli.App {
 			serverCommand(),
 			agentCommand(),
 			installCommand(),
+			migrateCommand(),
 			rejoinCommand(),
 			upgradeCommand(),
 			statusCommand(),
