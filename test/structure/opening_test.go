@@ -11,7 +11,7 @@ import (
 )
 
 // nodeCode are the directories whose code works as root among the files of images and pods.
-var nodeCode = []string{"agent/kubelet", "runtime/containerd", "internal/files/dirwalk", "internal/files/diskusage", "internal/files/rmtree"}
+var nodeCode = []string{"agent/kubelet", "runtime/containerd", "internal/files/copytree", "internal/files/dirwalk", "internal/files/diskusage", "internal/files/rmtree"}
 
 // openers are the functions in nodeCode that open a file of any type, by the reason why no image or pod decides that type.
 // All others use package podfile, or flags with which only a directory or a new file is opened, or none at all (O_PATH).

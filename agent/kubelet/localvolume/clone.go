@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"skiff/agent/kubelet/localvolume/copytree"
 	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/copytree"
 	"skiff/internal/protocol/volumeapi"
 )
 

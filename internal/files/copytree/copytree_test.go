@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skiff/agent/kubelet/localvolume/copytree"
+	"skiff/internal/files/copytree"
 )
 
 func must(t *testing.T, errs ...error) {
