@@ -28,6 +28,9 @@ func FileNames() []string {
 // IsFile reports whether a path makes its directory a Compose project.
 func IsFile(path string) bool { return slices.Contains(FileNames(), filepath.Base(path)) }
 
+// SkiffFile is the last override file of a project, if it exists. Docker ignores it.
+const SkiffFile = "compose.skiff.yaml"
+
 // NoDir is where the files of a project without a directory appear to be.
 const NoDir = "/project"
 
@@ -47,11 +50,11 @@ type Request struct {
 	Project string
 	// Namespace is an existing namespace for the objects. Without it, they include one that is named after the project.
 	Namespace string
-	// Node is the name of the node that has Dir. Services that use its files, devices or ports only run there. Without
+	// Node is the name of the node that has Dir. A project that uses its files, devices or ports only runs there. Without
 	// it, published ports become load balancers.
 	Node string
-	// ClusterDomain is cluster.local by default.
-	ClusterDomain string
+	// Built accepts build, as if its image existed under the name that Docker gives to it.
+	Built bool
 }
 
 // Result is a converted project.
@@ -75,6 +78,10 @@ type Service struct {
 	Name, Image string
 	// Kind is Deployment, Job or CronJob, and Object is its name.
 	Kind, Object string
+	// Build is true if Docker builds the image.
+	Build bool
+	// Claim keeps the VOLUMEs of the image, each in containeroptions.VolumeDir(Dir, path). It is empty for a service with replicas.
+	Claim, Dir string
 }
 
 // Volume is a volume of Docker that has become a claim, or a directory in one.
@@ -107,4 +114,6 @@ type Port struct {
 type Refusal struct {
 	// Reasons are lines that say what is wrong, where, and what to do.
 	Reasons []string
+	// Unset are the variables that need a value.
+	Unset []string
 }

@@ -33,7 +33,7 @@ const (
 func (r *Refusal) Error() string { return strings.Join(r.Reasons, "\n") }
 
 func refuse(format string, args ...any) error {
-	return &Refusal{[]string{fmt.Sprintf(format, args...)}}
+	return &Refusal{Reasons: []string{fmt.Sprintf(format, args...)}}
 }
 
 // Reader returns the content of a file, given its clean, absolute path. It decides what a project may read. For a file
