@@ -59,8 +59,8 @@ func (d Distribution) Installed() (found bool) {
 // Exists reports whether a node of another distribution runs on this box, or is installed. Its pods have
 // the same parent cgroup as Skiff's.
 func Exists() bool {
-	running, err := Running(Network)
-	return err != nil || running != nil || slices.ContainsFunc(All, Distribution.Installed)
+	found, err := Running(Network)
+	return err != nil || found != nil || slices.ContainsFunc(All, Distribution.Installed)
 }
 
 // Process is a running node agent of another distribution.
@@ -80,7 +80,17 @@ const (
 
 // Running returns a node agent that runs in this process's namespace of the given kind, nil if there
 // is none. One in a container has its own namespaces, and does not interfere.
-func Running(kind Namespace) (*Process, error) {
+func Running(kind Namespace) (*Process, error) { return running(All, kind) }
+
+// K3s returns that distribution.
+func K3s() Distribution { return All[0] }
+
+// Running is like the function of that name, for one distribution.
+func (d Distribution) Running(kind Namespace) (*Process, error) {
+	return running([]Distribution{d}, kind)
+}
+
+func running(of []Distribution, kind Namespace) (*Process, error) {
 	own, err := os.Readlink("/proc/thread-self/ns/" + string(kind))
 	if err != nil {
 		return nil, err
@@ -89,12 +99,12 @@ func Running(kind Namespace) (*Process, error) {
 	for _, path := range paths {
 		b, err := os.ReadFile(path)
 		name := strings.TrimSpace(string(b))
-		i := slices.IndexFunc(All, func(d Distribution) bool { return slices.Contains(d.processes, name) })
+		i := slices.IndexFunc(of, func(d Distribution) bool { return slices.Contains(d.processes, name) })
 		if err != nil || i < 0 || !process.OfSystem(filepath.Dir(path)) {
 			continue
 		}
 		if ns, err := os.Readlink(filepath.Join(filepath.Dir(path), "ns", string(kind))); err == nil && ns == own {
-			return &Process{Name: name, PID: strings.Split(path, "/")[2], Of: All[i]}, nil
+			return &Process{Name: name, PID: strings.Split(path, "/")[2], Of: of[i]}, nil
 		}
 	}
 	return nil, nil
