@@ -16,6 +16,7 @@ import (
 	"skiff/agent/kubelet/image"
 	"skiff/internal/pki"
 	"skiff/internal/protocol/clusterinfo"
+	"skiff/internal/protocol/handover"
 	"skiff/internal/protocol/health"
 	"skiff/internal/protocol/imageshare"
 	"skiff/internal/protocol/networkpolicy"
@@ -40,6 +41,7 @@ import (
 	"skiff/server/cluster/imagerelay"
 	"skiff/server/cluster/join"
 	"skiff/server/cluster/membership"
+	"skiff/server/cluster/migration"
 	"skiff/server/cluster/networkpolicyfeed"
 	"skiff/server/cluster/peertls"
 	"skiff/server/config"
@@ -159,12 +161,16 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 	servers := &join.ServerTokens{Store: cp.state.Store, Now: time.Now}
 	admit := membership.Admission{
 		Store: cp.state.Store, Keys: cp.state.Keys, Identities: cp.guard.SharedIdentities, Common: cp.common, Servers: cp.state.Servers,
-		NodeIsReady: cp.members.IsReady, IsOtherBox: cp.members.IsOtherBox, Self: cp.cfg.NodeName,
+		NodeIsReady: cp.members.IsReady, RunsK3s: cp.members.RunsK3s, IsOtherBox: cp.members.IsOtherBox, Self: cp.cfg.NodeName,
 	}
 	members := &membership.Members{
 		Store: cp.state.Store, Self: cp.cfg.NodeName, Removed: cp.serverRemoved, LeftBehind: cp.members.LeftBehind,
 		IsOtherBox: cp.members.IsOtherBox, RecordKey: cp.guard.NodeKeys.Record, Demoted: cp.members.Demoted,
 	}
+	moves := cp.guard.UnlessReplacing(&migration.Service{
+		Client: cp.admin, Nodes: cp.informers.Nodes().Lister(), Pods: cp.informers.Pods().Lister(), PKI: cp.state.PKI, ServerTokens: servers,
+		URL: cp.state.Addresses.URL, IsServer: cp.state.Store.IsServer,
+	})
 	settings := config.Settings{Flags: cp.cfg.Flags}
 	for _, plugin := range chain {
 		settings.Admission = append(settings.Admission, plugin.Name())
@@ -183,6 +189,8 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 
 		join.ServersPath:      cp.guard.UnlessReplacing(join.ServerJoinHandler(join.ServerJoinConfig{Tokens: servers, Agents: agents, Common: cp.common, Admit: admit.Admit})),
 		join.ServerTokensPath: servers.Admin(authority.Hash),
+		handover.BoxPath:      moves,
+		handover.AdminPath:    moves,
 		tunnelproto.Path:      cp.tunnels,
 		networkpolicy.Path:    cp.policyFeed,
 		imageshare.Path:       relay,

@@ -12,6 +12,7 @@ import (
 	"skiff/agent/node"
 	"skiff/internal/pki"
 	"skiff/internal/protocol/clusterinfo"
+	"skiff/internal/protocol/handover"
 	"skiff/internal/protocol/health"
 	"skiff/server/auth/authn"
 	"skiff/server/auth/authn/token"
@@ -83,7 +84,7 @@ func (cp *controlPlane) authorizer() (*authz.Authorizer, error) {
 	return authz.New(authz.Config{
 		Webhooks:  webhooks,
 		Informers: cp.informers, Client: cp.admin, AlwaysAllowPaths: []string{
-			"/healthz", "/livez", "/readyz", join.AuthoritiesPath, join.ServersPath,
+			"/healthz", "/livez", "/readyz", join.AuthoritiesPath, join.ServersPath, handover.BoxPath,
 			// These ask what the user may see.
 			dashboard.HistoryPath, dashboard.SearchPath, health.Path, health.BoxPath, history.Path, history.UsagePath,
 		},

@@ -1,3 +1,3 @@
 // Package cluster has no code. The packages below it implement what servers and nodes do among themselves: joining, membership,
-// tunnels, CA rotation, and relaying images and network policies.
+// moving in from k3s, tunnels, CA rotation, and relaying images and network policies.
 package cluster

@@ -169,6 +169,7 @@ var rules = []rule{
 	{"server/dashboard", []string{"store", "server/api/adminapi", "server/auth/authn/oidc"}, "the page is a client of the API; its server only adds files, issuers, a search of keys and the nodes' history"},
 	{"server/cluster/carotation", []string{"server/api/adminapi", "internal/pki", "store"}, "the desired identities are in the store; their users are notified of changes"},
 	{"server/cluster/join", []string{"server/api/adminapi", "internal/pki", "store"}, "tokens for agents are Secrets; those for servers are in the store, outside of the API"},
+	{"server/cluster/migration", append([]string{"server/cluster/join"}, access...), "the record of a move is in the Nodes; its boxes join with tokens, like all others"},
 	{"server/cluster/networkpolicyfeed", nil, "the feed reads the cluster through informers, and knows nothing of how nodes enforce policies"},
 	{"server/cluster/imagerelay", []string{"internal/kube/nodeutil"}, "the relay decides which node gets an image, and does not interpret its content"},
 	{"server/volumeadmin", []string{"server/api/adminapi", "server/backup/...", "internal/kube/nodeutil"}, "volumes are listed and brought back through the API, that of the nodes, and their backups"},

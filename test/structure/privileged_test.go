@@ -15,7 +15,7 @@ import (
 var privileged = map[string]string{
 	"internal/kube/identity/identity.go":     "defines the API server's loopback",
 	"server/controlplane.go":                 "the loopback: shared informers, and the cluster's ranges",
-	"server/api.go":                          "the loopback: lookups of admission, the usage of quotas, APIServices, cluster-wide policies, join tokens, what a node may pull, and `skiff volume`",
+	"server/api.go":                          "the loopback: lookups of admission, the usage of quotas, APIServices, cluster-wide policies, join tokens, what a node may pull, `skiff volume`, and `skiff migrate`",
 	"server/auth.go":                         "the loopback: lookups of authentication and authorization, the keys of nodes, join tokens, and `skiff certificate rotate-ca`",
 	"server/nodes.go":                        "the loopback reads the DNS configuration; an administrator's order: a server is removed or demoted",
 	"server/leader.go":                       "the loopback writes and reads the default objects; an administrator's order: `skiff certificate replace-all`",
@@ -36,6 +36,7 @@ var privileged = map[string]string{
 	"server/api/trace.go":                               "the same",
 	"server/auth/audit/shares.go":                       "the same",
 	"server/admission/certificates/certificates.go":     "the same",
+	"server/admission/heldpods/heldpods.go":             "the same",
 	"server/admission/eventratelimit/eventratelimit.go": "the same",
 	"server/registry/admissionregistration/params.go":   "the same",
 	"server/registry/rbac/escalation.go":                "the same",

@@ -14,6 +14,7 @@ import (
 
 	"skiff/internal/cli/check"
 	"skiff/internal/files/datadir"
+	"skiff/internal/protocol/handover"
 	"skiff/internal/protocol/health"
 )
 
@@ -33,6 +34,10 @@ func cluster(ctx context.Context, o *Options, r *Report) []health.Problem {
 		return []health.Problem{unanswered(o, r, err)}
 	}
 	r.Cluster, r.Unknown = &report.Cluster, report.Unknown
+	if r.Role == datadir.Server && !o.Public && slices.ContainsFunc(report.Problems, func(p health.Problem) bool { return p.Name == "NodeNotMoved" }) {
+		answer, _ := handover.Ask(ctx, api, handover.Request{Action: handover.List}) // the problems name the boxes
+		r.ToMove = answer.Lines
+	}
 	lost := slices.ContainsFunc(report.Problems, func(p health.Problem) bool { return p.Name == "NodeLost" })
 	if r.Role == datadir.Agent && (r.Cluster.Nodes == 0 || lost) {
 		if list := missingRuntime(o.Instance.Marker, r.Node); list != nil {

@@ -13,6 +13,7 @@ import (
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/runstate"
 	"skiff/internal/printable"
+	"skiff/internal/protocol/handover"
 	"skiff/internal/protocol/health"
 	"skiff/internal/texts"
 )
@@ -42,6 +43,8 @@ type Report struct {
 	Unknown bool `json:"unknown,omitempty"`
 	// Problems are sorted by importance.
 	Problems []health.Problem `json:"problems"`
+	// ToMove are the boxes that still run k3s. Only root sees them, because the lines have tokens.
+	ToMove []handover.Line `json:"toMove,omitempty"`
 	// All makes Write show all of them in full.
 	All bool `json:"-"`
 
@@ -155,7 +158,7 @@ func (r *Report) writeProblems(w io.Writer, now time.Time) error {
 			text += r.describe(s, "    - ")
 		}
 	}
-	_, err := io.WriteString(w, printable.Text(text))
+	_, err := io.WriteString(w, printable.Text(text+handover.FormatLines(r.ToMove)))
 	return err
 }
 

@@ -28,6 +28,7 @@ import (
 	"skiff/server/admission/defaulttolerationseconds"
 	"skiff/server/admission/denyserviceexternalips"
 	"skiff/server/admission/eventratelimit"
+	"skiff/server/admission/heldpods"
 	"skiff/server/admission/helmchartrestriction"
 	"skiff/server/admission/lifecycle"
 	"skiff/server/admission/limitranger"
@@ -86,6 +87,9 @@ var table = []row{
 			Pods: b.Informers.Pods().Lister(), Nodes: b.Informers.Nodes().Lister(), ServiceAccounts: b.Informers.ServiceAccounts().Lister(),
 			Client: b.Client, Authorizer: b.Authorizer, Identity: node.Identity, OtherPodNetwork: b.OtherPodNetwork,
 		})
+	}},
+	{name: "HeldPods", mode: alwaysOn, new: func(b *builder) admission.Plugin {
+		return heldpods.New(b.Informers.Nodes().Informer().GetIndexer(), b.Informers.Pods().Lister())
 	}},
 	{name: "TaintNodesByCondition", new: func(*builder) admission.Plugin { return nodetaint.Plugin{} }},
 	{name: "AlwaysPullImages", mode: offByDefault, new: func(*builder) admission.Plugin { return alwayspullimages.Plugin{} }},

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 
 	"skiff/internal/kube/configfile"
+	"skiff/internal/protocol/handover"
 	"skiff/server/auth/authn/oidc"
 	"skiff/server/auth/authn/token"
 	"skiff/server/auth/authn/webhook"
@@ -50,8 +51,8 @@ type Options struct {
 }
 
 // joinPaths never need credentials. Through the first one, a new node verifies the server before it
-// sends its token. The second one verifies tokens itself.
-var joinPaths = []string{join.AuthoritiesPath, join.ServersPath}
+// sends its token. The others verify tokens themselves.
+var joinPaths = []string{join.AuthoritiesPath, join.ServersPath, handover.BoxPath}
 
 // openPaths need no credentials by default, because load balancers and clients use them before they
 // have any.

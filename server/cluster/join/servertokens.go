@@ -42,6 +42,8 @@ type storedServerToken struct {
 	Hash []byte `json:"hash"`
 	// Attempt is the SHA-256 of ServerJoinRequest.Attempt.
 	Attempt []byte `json:"attempt,omitempty"`
+	// For is the only name with which a server can join, "" for any.
+	For string `json:"for,omitempty"`
 }
 
 // ServerTokens manages the tokens for joining as a server. Servers have the cluster's private keys.
@@ -59,6 +61,11 @@ var errTokenRefused = errors.New("the token is wrong, has expired, was used or w
 
 // Create creates a token and returns its ID and secret.
 func (s *ServerTokens) Create(ctx context.Context, description string, life time.Duration) (id, secret string, err error) {
+	return s.CreateFor(ctx, "", description, life)
+}
+
+// CreateFor is like Create, for the server with a name.
+func (s *ServerTokens) CreateFor(ctx context.Context, name, description string, life time.Duration) (id, secret string, err error) {
 	there, err := s.List(ctx)
 	if err != nil {
 		return "", "", err
@@ -71,7 +78,7 @@ func (s *ServerTokens) Create(ctx context.Context, description string, life time
 		return "", "", err
 	}
 	hash := sha256.Sum256([]byte(random.Secret))
-	kept := storedServerToken{ServerToken{ID: random.ID, Description: description, Expires: s.Now().Add(life).UTC().Truncate(time.Second)}, hash[:], nil}
+	kept := storedServerToken{ServerToken{ID: random.ID, Description: description, Expires: s.Now().Add(life).UTC().Truncate(time.Second)}, hash[:], nil, name}
 	if err := s.write(ctx, kept, 0); err != nil {
 		return "", "", fmt.Errorf("write the token: %w", err)
 	}
@@ -158,6 +165,9 @@ func (s *ServerTokens) check(ctx context.Context, a ServerJoinRequest) (*present
 // isFor reports whether the token is unused, or was used by the same attempt, whose response may
 // have been lost.
 func (p *presentedToken) isFor(a ServerJoinRequest) bool {
+	if p.kept.For != "" && p.kept.For != a.Name {
+		return false
+	}
 	attempt := sha256.Sum256([]byte(a.Attempt))
 	return p.kept.Server == "" || a.Attempt != "" && p.kept.Server == a.Name && subtle.ConstantTimeCompare(attempt[:], p.kept.Attempt) == 1
 }

@@ -17,6 +17,8 @@ type Admission struct {
 	Keys  *encryption.Keys
 	// NodeIsReady reports whether there is a Ready node of that name.
 	NodeIsReady func(name string) bool
+	// RunsK3s reports whether the box with that name has not begun its move from k3s. It may be nil.
+	RunsK3s func(ctx context.Context, name string) (bool, error)
 	// IsOtherBox reports whether a Ready node of that name belongs to another machine than the one with a
 	// public key in DER form.
 	IsOtherBox func(ctx context.Context, name string, key []byte) (bool, error)
@@ -35,6 +37,9 @@ func (a Admission) Admit(ctx context.Context, r join.ServerJoinRequest) (join.Se
 		return join.ServerJoinResponse{}, err
 	}
 	if err := a.checkName(ctx, r); err != nil {
+		return join.ServerJoinResponse{}, err
+	}
+	if err := a.checkMove(ctx, r.Name); err != nil {
 		return join.ServerJoinResponse{}, err
 	}
 	key, err := a.keyFor(ctx, r)
@@ -91,6 +96,18 @@ func (a Admission) checkName(ctx context.Context, r join.ServerJoinRequest) erro
 	other, err := a.IsOtherBox(ctx, r.Name, r.NodeKey)
 	if other {
 		return taken("another box")
+	}
+	return err
+}
+
+// checkMove rejects the name of a node whose pods k3s is running.
+func (a Admission) checkMove(ctx context.Context, name string) error {
+	if a.RunsK3s == nil {
+		return nil
+	}
+	waits, err := a.RunsK3s(ctx, name)
+	if waits {
+		return join.JoinRefused("the box %s has not moved from k3s yet: `skiff status` on a server prints the line for it", name)
 	}
 	return err
 }

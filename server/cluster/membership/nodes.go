@@ -12,6 +12,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 
 	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/handover"
 	"skiff/server/cluster/carotation"
 	"skiff/server/cluster/join"
 	"skiff/server/controllers/csrapproving"
@@ -49,6 +50,15 @@ func (n *Nodes) IsReady(name string) bool {
 	return err == nil && nodeutil.IsReady(node)
 }
 
+// RunsK3s reports whether the box of the Node with the name has not begun its move from k3s.
+func (n *Nodes) RunsK3s(ctx context.Context, name string) (bool, error) {
+	node, err := n.Client.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return false, nil
+	}
+	return err == nil && handover.PhaseOf(node) == handover.Waiting, err
+}
+
 // IsOtherBox reports whether a Ready node has the name, and another key is recorded for it.
 func (n *Nodes) IsOtherBox(ctx context.Context, name string, key []byte) (bool, error) {
 	if !n.IsReady(name) {
@@ -70,6 +80,9 @@ func (n *Nodes) Removed(ctx context.Context, name string) (r Removal) {
 // Demoted deletes the records of a server that continues as an agent.
 func (n *Nodes) Demoted(ctx context.Context, name string) Removal {
 	left := n.forgetServer(ctx, name)
+	if node, err := n.Lister.Get(name); err == nil && handover.IsHeld(node) {
+		return Removal{Left: left} // it continues as a server of k3s
+	}
 	if err := noderole.Unlabel(ctx, n.Client, name); err != nil {
 		left = append(left, fmt.Sprintf("its node still has the label %s: %v", noderole.Label, err))
 	}

@@ -10,7 +10,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/util/retry"
 
+	"skiff/internal/protocol/handover"
 	"skiff/server/controllers/reconcile"
+	"skiff/server/controllers/reconcile/csr"
 )
 
 // HasOther reports whether a key is recorded for the node, and is not key, a public key in DER form.
@@ -29,11 +31,16 @@ func (k *Keyring) Record(ctx context.Context, node string, key []byte) error {
 	if err != nil {
 		return apierrors.NewBadRequest("the node's key: " + err.Error())
 	}
+	return records{client: k.client}.assign(ctx, node, public)
+}
+
+// assign makes the node's name belong to a key, whether or not it has belonged to another.
+func (r records) assign(ctx context.Context, node string, public any) error {
 	text, err := encode(public)
 	if err != nil {
 		return err
 	}
-	maps := k.client.CoreV1().ConfigMaps(Namespace)
+	maps := r.client.CoreV1().ConfigMaps(Namespace)
 	// The controller may update the record at the same time.
 	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		have, err := maps.Get(ctx, RecordName(node), metav1.GetOptions{})
@@ -51,6 +58,24 @@ func (k *Keyring) Record(ctx context.Context, node string, key []byte) error {
 		_, err = maps.Update(ctx, have, metav1.UpdateOptions{})
 		return err
 	})
+}
+
+// handOver gives a Node that has come from k3s to the box that joins with the token for it.
+func (r *reconciler) handOver(ctx context.Context, node string, req *x509.CertificateRequest) (decision, error) {
+	if req.Subject.CommonName != csr.NodeUserPrefix+node {
+		return denied(ReasonNameTaken, "the token is only for the node %q", node), nil
+	}
+	n, err := r.client.CoreV1().Nodes().Get(ctx, node, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) || err == nil && handover.PhaseOf(n) != handover.Joining {
+		return denied(ReasonNameTaken, "the token was for the move of node %q from k3s, which is over", node), nil
+	}
+	if err == nil {
+		err = r.keys.assign(ctx, node, req.PublicKey)
+	}
+	if apierrors.IsBadRequest(err) {
+		return denied(ReasonRevoked, "%s", revokedText(node)), nil
+	}
+	return decision{}, err
 }
 
 // Revoke locks out the key that is recorded for a node, if there is one.

@@ -29,6 +29,7 @@ import (
 	"skiff/internal/kube/identity"
 	"skiff/internal/kube/informers"
 	"skiff/internal/pki"
+	"skiff/internal/protocol/handover"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/reconcile/csr"
 )
@@ -142,6 +143,11 @@ func (r *reconciler) decideClient(ctx context.Context, request *certificatesv1.C
 	ok, err := r.allowed(ctx, request, permission)
 	if err != nil || !ok {
 		return decision{}, err
+	}
+	if node := handover.TokenNode(request.Spec.Groups); node != "" {
+		if v, err := r.handOver(ctx, node, req); err != nil || v != (decision{}) {
+			return v, err
+		}
 	}
 	if v, err := r.claim(ctx, req, renewal); err != nil || v != (decision{}) {
 		return v, err

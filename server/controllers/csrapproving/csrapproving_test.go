@@ -18,17 +18,18 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"skiff/internal/pki"
+	"skiff/internal/protocol/handover"
 	"skiff/server/cluster/join"
 	"skiff/server/controllers/csrapproving"
 )
 
 // makeToken creates a join token that is valid for an hour and returns it as ID.SECRET.
-func (c *cluster) makeToken() string {
+func (c *cluster) makeToken(groups ...string) string {
 	c.t.Helper()
 	token, err := pki.NewToken(c.pki.Server.Hash())
 	must(c.t, err)
 	_, err = c.admin.CoreV1().Secrets(join.Namespace).Create(c.t.Context(),
-		join.Token{ID: token.ID, Secret: token.Secret, Expires: time.Now().Add(time.Hour)}.ForRole(join.RoleAgent).ToSecret(), metav1.CreateOptions{})
+		join.Token{ID: token.ID, Secret: token.Secret, Groups: groups, Expires: time.Now().Add(time.Hour)}.ForRole(join.RoleAgent).ToSecret(), metav1.CreateOptions{})
 	must(c.t, err)
 	return token.ID + "." + token.Secret
 }
@@ -314,5 +315,29 @@ func TestServing(t *testing.T) {
 		if _, _, err = b.ask(signer, "other", servingUsages, "other"); !apierrors.IsForbidden(err) {
 			t.Errorf("another's: %v", err)
 		}
+	})
+}
+
+// TestNodeFromK3s tests who gets a Node that has come from k3s.
+func TestNodeFromK3s(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t)
+		const name = "n1.lan"
+		_, err := c.admin.CoreV1().Nodes().Create(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
+		must(t, err)
+		setPhase := func(phase handover.Phase) {
+			patch := `{"metadata":{"annotations":{"` + handover.PhaseAnnotation + `":"` + string(phase) + `"}}}`
+			_, err := c.admin.CoreV1().Nodes().Patch(t.Context(), name, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
+			must(t, err)
+		}
+		token := c.makeToken(handover.TokenGroup(name))
+		setPhase(handover.Joining)
+		c.want("another token", c.box(c.makeToken()).join(name), "another box has joined")
+		c.want("another name", c.box(token).join("n2"), "only for the node")
+		c.want("its token", c.box(token).join(name), "")
+		time.Sleep(time.Second)
+		c.want("a second attempt, with a new key", c.box(token).join(name), "")
+		setPhase(handover.Moved)
+		c.want("afterwards", c.box(token).join(name), "which is over")
 	})
 }

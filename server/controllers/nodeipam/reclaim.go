@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/handover"
 )
 
 // probation is the age from which a node keeps its block even if it stops reporting and other nodes
@@ -22,7 +23,7 @@ const probation = 10 * time.Minute
 // these timestamps, because NodeRestriction does not let them set their own status to Unknown.
 func isReclaimable(n *corev1.Node) bool {
 	c := nodeutil.ReadyCondition(n)
-	return c != nil && c.Status == corev1.ConditionUnknown && c.LastTransitionTime.Sub(n.CreationTimestamp.Time) < probation
+	return c != nil && !handover.IsHeld(n) && c.Status == corev1.ConditionUnknown && c.LastTransitionTime.Sub(n.CreationTimestamp.Time) < probation
 }
 
 // reclaim deletes a reclaimable node to free its block for a waiting one. It reports whether it

@@ -28,6 +28,7 @@ import (
 
 	"skiff/internal/kube/informers"
 	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/handover"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/reconcile/pods"
 )
@@ -127,7 +128,7 @@ func (r *reconciler) onNode(old, new *corev1.Node, enqueue func(string)) {
 }
 
 func isUnchanged(a, b *corev1.Node) bool {
-	if nodeutil.ReportsPods(a) != nodeutil.ReportsPods(b) {
+	if nodeutil.ReportsPods(a) != nodeutil.ReportsPods(b) || handover.IsHeld(a) != handover.IsHeld(b) {
 		return false
 	}
 	if a.Spec.Unschedulable != b.Spec.Unschedulable || !apiequality.Semantic.DeepEqual(a.Spec.Taints, b.Spec.Taints) || len(a.Status.Conditions) != len(b.Status.Conditions) {

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/handover"
 )
 
 // conditionTaints maps node conditions to taints.
@@ -61,6 +62,9 @@ func (r *reconciler) withoutEvictions(n *corev1.Node, want []corev1.Taint) ([]co
 	evicts := func(t corev1.Taint) bool { return t.Effect == corev1.TaintEffectNoExecute }
 	if !slices.ContainsFunc(want, evicts) {
 		return want, nil
+	}
+	if handover.IsHeld(n) { // admission would refuse each eviction
+		return slices.DeleteFunc(want, evicts), nil
 	}
 	mode, err := r.zoneStateOf(n)
 	if err != nil {

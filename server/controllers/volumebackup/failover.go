@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/protocol/handover"
 	"skiff/internal/protocol/volumedata"
 )
 
@@ -76,6 +77,9 @@ func (r *reconciler) reconcileFailover(ctx context.Context, v *volume) (time.Dur
 
 // checkFailover returns the volumes that have to come along, or why a failover would lose too much, or would not bring the application back.
 func (r *reconciler) checkFailover(ctx context.Context, v *volume) (with []string, err error) {
+	if n, err := r.nodes.Get(v.node); err == nil && handover.IsHeld(n) {
+		return nil, fmt.Errorf("k3s may be using the volume on node %s", v.node)
+	}
 	pods, err := r.users(ctx, v)
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/kube/nodeutil"
+	"skiff/internal/protocol/handover"
 	"skiff/internal/protocol/health"
 	"skiff/store"
 )
@@ -20,6 +21,8 @@ func nodes(c *Cluster) {
 		reachable := slices.Contains(c.Connected, n.Name) || slices.ContainsFunc(c.Servers, func(s store.Server) bool { return s.ID == n.Name })
 		switch since := ready.LastTransitionTime; {
 		case c.isUnreachable(n.Name):
+		case handover.IsHeld(n):
+			notMoved(c, n)
 		case ready.Status == corev1.ConditionTrue:
 			pressure(c, n)
 		case ready.Message == "node is shutting down":
@@ -50,6 +53,16 @@ func nodes(c *Cluster) {
 			}
 		}
 	}
+}
+
+// notMoved reports a box of k3s. The line that moves it has a token, so it is no part of a problem.
+func notMoved(c *Cluster, n *corev1.Node) {
+	giveUp := "; to give it up, switch it off, then: skiff kubectl delete node " + n.Name
+	p := warning.Problem("NodeNotMoved", "node "+n.Name+" has not moved from k3s yet, and its pods wait for it", "run the line there that `skiff status` prints on a server"+giveUp)
+	if handover.PhaseOf(n) == handover.Joining {
+		p.Cause, p.Advice = "node "+n.Name+" has not completed its move from k3s", "run `skiff migrate status` there"+giveUp
+	}
+	c.reportDown(n.Name, metav1.Time{}, p)
 }
 
 func lostAdvice(node string) string {
