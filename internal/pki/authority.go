@@ -45,6 +45,8 @@ type authorityState struct {
 	pool    *x509.CertPool
 	// chain are certificates (DER) for the key of cert that earlier CAs have signed.
 	chain [][]byte
+	// inherited are the subjects of the trusted CAs that Inherit has added.
+	inherited [][]byte
 	// all is the content of the file: trusted and chain.
 	all []byte
 }
@@ -97,6 +99,9 @@ func newAuthorityState(data []byte, key *ecdsa.PrivateKey) (*authorityState, err
 		if selfSigned(c) {
 			s.pool.AddCert(c)
 			s.trusted = append(s.trusted, EncodeCertificates(c.Raw)...)
+			if slices.Contains(c.DNSNames, inheritedName) {
+				s.inherited = append(s.inherited, c.RawSubject)
+			}
 		} else {
 			s.chain = append(s.chain, c.Raw)
 		}
@@ -160,7 +165,7 @@ func createAuthority(name, crt, keyPath string) (*Authority, error) {
 
 // certifyAuthority returns the certificate (PEM) of a CA with the key pub, signed by parent and its
 // key. If parent is nil, the certificate is self-signed.
-func certifyAuthority(name string, pub *ecdsa.PublicKey, parent *x509.Certificate, key *ecdsa.PrivateKey) ([]byte, error) {
+func certifyAuthority(name string, pub *ecdsa.PublicKey, parent *x509.Certificate, key crypto.Signer) ([]byte, error) {
 	serial, err := newSerial()
 	if err != nil {
 		return nil, err

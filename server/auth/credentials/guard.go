@@ -8,11 +8,15 @@ import (
 	"crypto"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apiserver/pkg/authentication/authenticator"
+	"k8s.io/apiserver/pkg/authentication/user"
 
 	"skiff/internal/pki"
 	"skiff/server/auth/authn/token"
@@ -32,10 +36,20 @@ type Guard struct {
 
 // Revoked returns an error if a client certificate may no longer be used.
 func (g *Guard) Revoked(ctx context.Context, c *x509.Certificate) error {
+	if g.PKI.Client.IsInherited(c) && isComponent(c) {
+		return fmt.Errorf("%s is a component of the cluster that this one has replaced", c.Subject.CommonName)
+	}
 	if err := g.RefuseServerName(ctx, c); err != nil {
 		return err
 	}
 	return g.NodeKeys.Revoked(ctx, c)
+}
+
+// isComponent reports whether a certificate is that of a node or another part of a cluster, and not that of a user.
+// The parts of a former cluster must not act in this one: its kubelets would run the pods a second time.
+func isComponent(c *x509.Certificate) bool {
+	name := c.Subject.CommonName
+	return strings.HasPrefix(name, "system:") && name != pki.Admin().CommonName || slices.Contains(c.Subject.Organization, user.NodesGroup)
 }
 
 // RefuseServerName returns an error for the certificate of an agent whose name a server has now.
