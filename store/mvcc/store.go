@@ -24,6 +24,9 @@ func NewStoreWithLimits(limits Limits) *Store {
 	return &Store{state: NewState(NewTable(), 0, limits)}
 }
 
+// State returns the store's state, for example to write it to a file.
+func (s *Store) State() *State { return s.state }
+
 // Get implements store.Store.
 func (s *Store) Get(ctx context.Context, key string, opts store.ReadOptions) (store.Item, int64, error) {
 	if err := s.prepareRead(ctx, opts); err != nil {

@@ -41,17 +41,26 @@ func (s Standard) Resource() schema.GroupResource {
 // IsOwn reports whether Skiff has installed a definition. Otherwise, someone else's controller is in charge of its objects.
 func IsOwn(definition metav1.Object) bool { return definition.GetAnnotations()[digestAnnotation] != "" }
 
-func (i *installer) installStandard(ctx context.Context, file string) error {
-	data, err := standardFiles.ReadFile(file)
+// Object returns the definition as Skiff installs it.
+func (s Standard) Object() (*unstructured.Unstructured, error) {
+	data, err := standardFiles.ReadFile(string(s))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var o unstructured.Unstructured
 	if err := yaml.Unmarshal(data, &o); err != nil {
-		return fmt.Errorf("read %s: %w", file, err)
+		return nil, fmt.Errorf("read %s: %w", s, err)
 	}
 	o.SetAnnotations(labels.Merge(o.GetAnnotations(), map[string]string{digestAnnotation: fmt.Sprintf("%.12x", sha256.Sum256(data))}))
-	if err := i.install(ctx, &o); err != nil {
+	return &o, nil
+}
+
+func (i *installer) installStandard(ctx context.Context, file string) error {
+	o, err := Standard(file).Object()
+	if err != nil {
+		return err
+	}
+	if err := i.install(ctx, o); err != nil {
 		return fmt.Errorf("install the definition %s: %w", o.GetName(), err)
 	}
 	return nil
