@@ -80,12 +80,14 @@ func (c *Container) outside(path string) string {
 }
 
 // bootScript mounts the container's file systems, and becomes the init system. $0 is the work
-// directory, $1 a script that mounts the cgroups, and the rest the command of the init system. The kernel's settings are read-only, except for those of the network, which has its
+// directory, $1 a script that mounts the cgroups, $2 Config.Prepare, and the rest the command of the
+// init system. The kernel's settings are read-only, except for those of the network, which has its
 // own namespace.
 const bootScript = `set -e
+[ ! -e "$0/disk" ] || mount -o loop,noinit_itable,discard "$0/disk" "$0"
 cd "$0"
-cgroups=$1
-shift
+cgroups=$1 prepare=$2
+shift 2
 mount --bind root root
 for d in usr etc; do
 	mount -t overlay overlay -o "$(cat lower-$d),upperdir=changed/$d,workdir=merging/$d" root/$d
@@ -116,5 +118,6 @@ pivot_root . run/old
 cd /
 umount -l /run/old
 rmdir /run/old
+sh -ec "$prepare"
 exec "$@" </dev/null
 `

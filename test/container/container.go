@@ -32,6 +32,13 @@ type Config struct {
 	Enter []string
 	// Files are files to write before the first boot, by their paths in the container.
 	Files map[string]string
+	// Layers are directories whose usr and etc the container sees above the machine's.
+	Layers []string
+	// Prepare is a shell script that runs in the container at each boot, before the init system.
+	Prepare string
+	// Disk is the size in bytes of a disk for all files of the container, which loses unsynced data
+	// in PowerOff. It is only mounted inside, so Dir and Files do not show it. 0 means none.
+	Disk int64
 }
 
 // Container is a box in a container.
@@ -62,16 +69,16 @@ func Boot(t testing.TB, cfg Config) *Container {
 	}
 	work := t.TempDir()
 	c := &Container{Dir: filepath.Join(work, "root"), t: t, cfg: cfg, work: work}
-	if err := c.build(layers); err != nil {
+	if err := errors.Join(c.build(append(layers, cfg.Layers...)), c.formatDisk()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.remove)
-	c.start()
+	c.PowerOn()
 	return c
 }
 
-// start boots the container.
-func (c *Container) start() {
+// PowerOn boots the container again after PowerOff.
+func (c *Container) PowerOn() {
 	c.t.Helper()
 	var err error
 	if c.groups, err = newCgroups(filepath.Base(filepath.Dir(c.work)) + "-" + filepath.Base(c.work)); err != nil {
@@ -85,7 +92,7 @@ func (c *Container) start() {
 	if c.cfg.Enter == nil {
 		line = append(line, "--net")
 	}
-	line = append(line, "sh", "-c", bootScript, c.work, c.groups.mount())
+	line = append(line, "sh", "-c", bootScript, c.work, c.groups.mount(), c.cfg.Prepare)
 	line = append(line, c.cfg.Init.command...)
 	log, err := os.OpenFile(filepath.Join(c.work, "console"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -155,7 +162,7 @@ type Result struct {
 
 // Command prepares a command that runs in the container.
 func (c *Container) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
-	line := append([]string{"--target", fmt.Sprint(c.pid), "--mount", "--pid", "--uts", "--ipc", "--net", "--cgroup", "--root", "--wd=/", "--", name}, args...)
+	line := append([]string{"--target", fmt.Sprint(c.pid), "--mount", "--pid", "--uts", "--ipc", "--net", "--cgroup", "--root", "--wd", "--", name}, args...)
 	cmd := exec.CommandContext(ctx, "nsenter", line...)
 	cmd.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/tmp", "TERM=dumb"}
 	cmd.WaitDelay = time.Second
@@ -204,21 +211,31 @@ func (c *Container) Install(from, to string) {
 // Reboot stops everything in the container without a warning, and boots it again with the same files.
 func (c *Container) Reboot() {
 	c.t.Helper()
-	c.stop()
-	c.start()
+	c.PowerOff()
+	c.PowerOn()
 }
 
-func (c *Container) stop() {
+// PowerOff stops everything in the container without a warning.
+func (c *Container) PowerOff() {
 	c.t.Helper()
+	if c.first.ProcessState != nil {
+		return
+	}
+	if err := c.cutDisk(); err != nil {
+		c.t.Errorf("cut the power of the disk: %v", err)
+	}
 	_ = c.first.Process.Kill() // --kill-child kills the first process, and with it all others
 	_ = c.first.Wait()
 	if err := c.groups.remove(); err != nil {
 		c.t.Errorf("the container's cgroups: %v", err)
 	}
+	if err := c.awaitDiskUnused(); err != nil {
+		c.t.Error(err)
+	}
 }
 
 func (c *Container) remove() {
-	c.stop()
+	c.PowerOff()
 	if c.t.Failed() {
 		c.t.Logf("the console of %s:\n%s", c.cfg.Init.Name, c.console())
 	}
