@@ -1,0 +1,4 @@
+apiVersion: v2
+name: traefik-crd
+version: 37.1.1+up37.1.0
+appVersion: v3.5.1
