@@ -141,6 +141,18 @@ func (c *Config) SharedSettings() map[string]json.RawMessage {
 	return all
 }
 
+// SharedKeys returns the flags whose values a server that joins takes from its cluster.
+func SharedKeys() []string {
+	keys := []string{
+		"cluster-cidr", "service-cidr", "cluster-dns", "cluster-domain", "overlay", "node-monitor-grace-period", "external-ip-cidr",
+		"default-not-ready-toleration-seconds", "default-unreachable-toleration-seconds",
+	}
+	for _, s := range new(Config).common() {
+		keys = append(keys, s.keys...)
+	}
+	return keys
+}
+
 // SharedFingerprints identifies the values of the cluster-wide settings, by their flags, so that servers can be compared.
 func (c *Config) SharedFingerprints() map[string]string {
 	all := map[string]string{}

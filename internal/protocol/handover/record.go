@@ -32,6 +32,8 @@ const (
 type Phase string
 
 const (
+	// Verifying is the phase of the first box until it has Moved. It may still go back without asking, so no other follows yet.
+	Verifying Phase = "Verifying"
 	// Waiting means that the box runs k3s.
 	Waiting Phase = "Waiting"
 	// Joining means that the box is changing from k3s to Skiff, or back. It may start k3s without asking.

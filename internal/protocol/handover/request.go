@@ -27,8 +27,6 @@ const (
 	Describe Action = "describe"
 	// Begin returns JoinToken. k3s is stopped afterwards.
 	Begin Action = "begin"
-	// Complete ends the hold.
-	Complete Action = "complete"
 	// Return holds the node again, unless k3s would run something there that now runs elsewhere.
 	Return Action = "return"
 	// Returned tells that Skiff and its containers have ended on the box.
@@ -39,6 +37,8 @@ const (
 const (
 	// Verify returns Failed and NotReady.
 	Verify Action = "verify"
+	// Complete makes the node Moved.
+	Complete Action = "complete"
 	// Finish ends the way back for all boxes, unless some have not moved.
 	Finish Action = "finish"
 )

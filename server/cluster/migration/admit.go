@@ -39,8 +39,13 @@ func (s *Service) lineToken(n *corev1.Node, role string) (pki.Token, error) {
 }
 
 // lines returns those of the held nodes, servers first.
-func (s *Service) lines() (answer handover.Response, _ error) {
-	for _, n := range s.cachedNodes() {
+// There are none until the first box has moved.
+func (s *Service) lines(ctx context.Context) (answer handover.Response, _ error) {
+	nodes, err := s.nodes(ctx)
+	if err != nil || slices.ContainsFunc(nodes, isVerifying) {
+		return answer, err
+	}
+	for _, n := range nodes {
 		if !handover.IsHeld(n) {
 			continue
 		}
@@ -57,6 +62,8 @@ func (s *Service) lines() (answer handover.Response, _ error) {
 	slices.SortFunc(answer.Lines, func(a, b handover.Line) int { return cmp.Or(cmp.Compare(b.Role, a.Role), cmp.Compare(a.Node, b.Node)) })
 	return answer, nil
 }
+
+func isVerifying(n *corev1.Node) bool { return handover.PhaseOf(n) == handover.Verifying }
 
 func errToken(q handover.Request) error {
 	return refuse("the token is not for the %s %q, or that box has moved: `skiff status` on a server prints a line for each box", q.Role, q.Node)
@@ -127,7 +134,10 @@ func (s *Service) joinToken(ctx context.Context, node, role string) (string, err
 
 // complete ends the hold of a node.
 func (s *Service) complete(ctx context.Context, n *corev1.Node) error {
-	if handover.PhaseOf(n) == handover.Waiting {
+	switch handover.PhaseOf(n) {
+	case "", handover.Moved:
+		return nil
+	case handover.Waiting:
 		return refuse("node %q has gone back to k3s", n.Name)
 	}
 	return s.setPhase(ctx, n, handover.Moved)

@@ -66,9 +66,15 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Service) serveAdmin(ctx context.Context, q handover.Request) (handover.Response, error) {
 	switch q.Action {
 	case handover.List:
-		return s.lines()
+		return s.lines(ctx)
 	case handover.Verify:
 		return s.verify(q.Node)
+	case handover.Complete:
+		n, err := s.node(ctx, q.Node)
+		if err == nil {
+			err = s.complete(ctx, n)
+		}
+		return handover.Response{}, err
 	case handover.CheckUndo:
 		return handover.Response{}, s.checkUndo(ctx, q.Node)
 	case handover.Finish:
@@ -109,7 +115,7 @@ func (s *Service) serveBox(ctx context.Context, q handover.Request) (answer hand
 // notMoving answers a request about a node that takes part in no move, or no longer does.
 func notMoving(q handover.Request) error {
 	switch q.Action {
-	case handover.Finish, handover.Returned:
+	case handover.Complete, handover.Finish, handover.Returned:
 		return nil
 	case handover.Describe, handover.Begin:
 		return errToken(q)

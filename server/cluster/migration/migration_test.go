@@ -39,12 +39,17 @@ func newCluster(t *testing.T) *cluster {
 		return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{PhaseAnnotation: string(phase), PlanAnnotation: plan}}}
 	}
 	client := fake.NewSimpleClientset(
-		node("a", Moved, `{"role": "server", "ready": {"StatefulSet shop/web": 1}}`), node("b", Waiting, `{"role": "server"}`),
+		node("a", Verifying, `{"role": "server", "ready": {"StatefulSet shop/web": 1}}`), node("b", Waiting, `{"role": "server"}`),
 		node("c", Waiting, `{"role": "agent", "pods": {"StatefulSet shop/db": 1}, "ready": {"StatefulSet shop/db": 1}, "volumes": [{"name": "pv"}]}`))
-	return &cluster{t, &Service{
+	c := &cluster{t, &Service{
 		Client: client, PKI: p, ServerTokens: &join.ServerTokens{Now: time.Now},
 		URL: func() string { return "https://a:6443" }, IsServer: func(name string) bool { return name == "a" },
 	}}
+	if lines := c.ask(AdminPath, Request{Action: List}, "").Lines; lines != nil {
+		t.Errorf("before the first box has moved: %v", lines)
+	}
+	c.ask(AdminPath, Request{Action: Complete, Node: "a"}, "")
+	return c
 }
 
 func (c *cluster) must(_ any, err error) {

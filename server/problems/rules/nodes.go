@@ -60,7 +60,7 @@ func notMoved(c *Cluster, n *corev1.Node) {
 	giveUp := "; to give it up, switch it off, then: skiff kubectl delete node " + n.Name
 	p := warning.Problem("NodeNotMoved", "node "+n.Name+" has not moved from k3s yet, and its pods wait for it", "run the line there that `skiff status` prints on a server"+giveUp)
 	if handover.PhaseOf(n) == handover.Joining {
-		p.Cause, p.Advice = "node "+n.Name+" has not completed its move from k3s", "run `skiff migrate status` there"+giveUp
+		p.Cause, p.Advice = "node "+n.Name+" has not completed its move from k3s", "if `skiff migrate status` there shows nothing under way, run its line again"+giveUp
 	}
 	c.reportDown(n.Name, metav1.Time{}, p)
 }
