@@ -143,7 +143,7 @@ func New(cfg Config, deps Deps) (*Kubelet, error) {
 	k.events = newEvents(cfg, deps)
 	k.imagePeers = &imageshare.Client{Node: cfg.NodeName, Transport: deps.ImageRelay}
 	k.imageManager = image.New(deps.Images, k.events.recorder, image.Config{
-		Verification: cfg.Options.ImageVerification, RecordFile: filepath.Join(cfg.DataDir, "image-pulls.json"),
+		Verification: cfg.Options.ImageVerification, RecordFile: image.RecordFile(cfg.DataDir),
 		Providers: cfg.Options.CredentialProviders, Peers: k.imagePeers, Fallback: deps.ImageFallback, Log: k.log,
 	})
 	k.imageHolder = &imageshare.Holder{Store: deps.SharedImages, Access: k.imageManager.Access}

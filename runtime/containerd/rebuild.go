@@ -158,14 +158,10 @@ func (d *Daemon) restoreImage(ctx context.Context, img savedImage) error {
 		return err
 	}
 	defer done(context.WithoutCancel(ctx))
-	store := d.services.client.ContentStore()
-	add := images.HandlerFunc(func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
-		return nil, d.restoreBlob(ctx, desc)
-	})
-	if err := images.Walk(ctx, images.Handlers(add, images.SetChildrenLabels(store, images.ChildrenHandler(store))), img.Target); err != nil {
+	if err := d.restoreBlobs(ctx, d.cfg.salvage(), img.Target); err != nil {
 		return err
 	}
-	if _, err := store.Update(ctx, content.Info{Digest: img.Target.Digest, Labels: img.TargetLabels}, "labels"); err != nil {
+	if _, err := d.services.client.ContentStore().Update(ctx, content.Info{Digest: img.Target.Digest, Labels: img.TargetLabels}, "labels"); err != nil {
 		return err
 	}
 	if err := client.NewImage(d.services.client, images.Image{Name: img.Name, Target: img.Target}).Unpack(ctx, d.snapshotter); err != nil {
@@ -174,12 +170,21 @@ func (d *Daemon) restoreImage(ctx context.Context, img savedImage) error {
 	return d.nameImage(ctx, img.Name, img.Target, img.Labels)
 }
 
-func (d *Daemon) restoreBlob(ctx context.Context, desc ocispec.Descriptor) error {
+// restoreBlobs adds the content of an image, as far as it is in a directory of blobs.
+func (d *Daemon) restoreBlobs(ctx context.Context, dir string, target ocispec.Descriptor) error {
+	store := d.services.client.ContentStore()
+	add := images.HandlerFunc(func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+		return nil, d.restoreBlob(ctx, dir, desc)
+	})
+	return images.Walk(ctx, images.Handlers(add, images.SetChildrenLabels(store, images.ChildrenHandler(store))), target)
+}
+
+func (d *Daemon) restoreBlob(ctx context.Context, dir string, desc ocispec.Descriptor) error {
 	if desc.Digest.Validate() != nil { // it comes from a registry, and becomes a path
 		return images.ErrSkipDesc
 	}
 	name := filepath.Join(desc.Digest.Algorithm().String(), desc.Digest.Encoded())
-	f, err := os.Open(filepath.Join(d.cfg.salvage(), name))
+	f, err := os.Open(filepath.Join(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return images.ErrSkipDesc // of another platform, or else Unpack fails
 	}
@@ -187,8 +192,6 @@ func (d *Daemon) restoreBlob(ctx context.Context, desc ocispec.Descriptor) error
 		return err
 	}
 	defer f.Close()
-	if err := link(f.Name(), filepath.Join(d.cfg.blobs(), name)); err != nil { // saves a copy
-		return err
-	}
+	_ = link(f.Name(), filepath.Join(d.cfg.blobs(), name)) // it only saves a copy
 	return content.WriteBlob(ctx, d.services.client.ContentStore(), "restore-"+desc.Digest.String(), f, desc)
 }

@@ -135,6 +135,9 @@ func (m *Manager) Ensure(ctx context.Context, r Request) (*runtimeapi.Image, err
 	}
 	spec := &runtimeapi.ImageSpec{Image: name, UserSpecifiedImage: r.Image, RuntimeHandler: r.RuntimeHandler, Annotations: r.Pod.Annotations}
 	if r.Policy == corev1.PullAlways {
+		if img := m.inherited(ctx, r, spec); img != nil {
+			return img, nil
+		}
 		return m.pull(ctx, r, spec)
 	}
 	present, err := m.images.ImageStatus(ctx, &runtimeapi.ImageStatusRequest{Image: spec})

@@ -43,6 +43,8 @@ type recordedState struct {
 	// Pulled maps image IDs and repositories to the access to the image. It includes imported
 	// images.
 	Pulled map[string]map[string]access `json:"pulled,omitempty"`
+	// Inherited is when the node took over the images of another distribution.
+	Inherited time.Time `json:"inherited,omitzero"`
 }
 
 // access describes who may use an image from a repository.
