@@ -172,8 +172,10 @@ func onUsageError(c *cli.Context, err error, _ bool) error {
 	if c.Command != nil {
 		known = flagNames(c.Command.VisibleFlags())
 	}
-	if hint := kubeletFlagHints[name]; hint != "" && slices.Contains(known, flagMaxPods) {
-		return usagef("unknown flag --%s; %s", name, hint)
+	if slices.Contains(known, flagMaxPods) { // the command runs a node
+		if hint := k3sHint(name, valuesOf(c, name)...); hint != "" {
+			return usagef("unknown flag --%s%s", name, hint)
+		}
 	}
 	return usagef("unknown flag --%s%s `%s --help` lists the flags", name, cmp.Or(didYouMeanFlag(name, known), ";"), commandLine(c))
 }

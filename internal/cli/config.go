@@ -64,15 +64,15 @@ func parseConfig(path string, b []byte) (map[string]any, error) {
 
 func applyConfig(c *cli.Context, path string, values map[string]any, known []string) (mistakes []error) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
+		texts, err := configTexts(values[key])
 		if !slices.Contains(known, key) {
-			mistakes = append(mistakes, fmt.Errorf("%s: unknown key %q%s", path, key, didYouMean(key, known)))
+			mistakes = append(mistakes, fmt.Errorf("%s: unknown key %q%s", path, key, cmp.Or(k3sHint(key, texts...), didYouMean(key, known))))
 			continue
 		}
 		if c.IsSet(key) || !slices.Contains(flagNames(c.Command.Flags), key) {
 			continue
 		}
 		setByFile(c, path, key)
-		texts, err := configTexts(values[key])
 		if err != nil {
 			mistakes = append(mistakes, fmt.Errorf("%s: %s: %w", path, key, err))
 			continue
@@ -175,7 +175,7 @@ func checkEnvironment(environ, known []string) (mistakes []error) {
 			continue
 		}
 		if flag := envFlag(name); !slices.Contains(flags, flag) {
-			mistakes = append(mistakes, fmt.Errorf("unknown variable %s%s", name, didYouMeanVariable(flag, flags)))
+			mistakes = append(mistakes, fmt.Errorf("unknown variable %s%s", name, cmp.Or(k3sVariableHint(name, flags), didYouMeanVariable(flag, flags))))
 		}
 	}
 	return mistakes

@@ -29,14 +29,6 @@ const (
 	flagResolvConf     = "resolv-conf"
 )
 
-// kubeletFlagHints say what to do instead of using the flags that people know from other distributions.
-var kubeletFlagHints = map[string]string{
-	"kubelet-arg":          "pass the kubelet's flag itself, such as --" + flagMaxPods + " 200",
-	"reserved-system-cpus": "use --" + flagReservedCPUs,
-	"fail-swap-on":         "leave it out, a box may always have swap space",
-	"feature-gates":        "leave it out, Skiff's feature gates are fixed",
-}
-
 // kubeletFlags returns the flags that have the same names as upstream's kubelet flags or
 // configuration fields.
 func kubeletFlags() []cli.Flag {

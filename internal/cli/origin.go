@@ -64,7 +64,7 @@ func locate(c *cli.Context, err error) error {
 	known := flagNames(c.Command.Flags)
 	for i, line := range lines {
 		if flag, rest, ok := strings.Cut(line, ": "); ok && slices.Contains(known, flag) {
-			lines[i] = originOf(c, flag) + ": " + rest
+			lines[i] = originOf(c, flag) + ": " + explainK3sValue(c, flag, rest)
 		}
 	}
 	return &locatedError{err, strings.Join(lines, "\n")}

@@ -115,6 +115,7 @@ func kubeletFlags() table {
 		converted("hostname-override", vital, "use `--node-name`", (*Plan).nodeName),
 		converted("address", vital, "use `--node-api-address`, on agents", (*Plan).nodeAPIAddress),
 		renamed("minimum-image-ttl-duration", "image-minimum-gc-age", 0),
+		renamed("reserved-system-cpus", "reserved-cpus", commas), // after the field, as people guess it
 		renamed("node-labels", "node-label", commas),
 		renamed("register-with-taints", "node-taint", commas),
 		{"pod-manifest-path", 0, "static pods are in static-pods in `--data-dir`", Kept, nil},

@@ -2,16 +2,21 @@ package k3s
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
 // Hint returns the counterpart in Skiff of a flag of k3s, or why there is none. It is "" for flags that k3s does
 // not have, and those that Skiff has too. With values, it is about these, as far as it depends on them.
-func Hint(flag string, values ...string) string {
-	flag = longName(strings.TrimSuffix(flag, "+"))
-	k, _ := keys().find(flag)
+func Hint(name string, values ...string) string {
+	flag := longName(strings.TrimSuffix(name, "+"))
+	// People who hear that Skiff has the flags of the kubelet and the API server also try the others.
+	k, known := slices.Concat(keys(), flagsOf(kubeletArg), flagsOf("kube-apiserver-arg")).find(flag)
 	flags := flagsOf(flag)
-	if flags == nil || len(values) == 0 {
+	switch {
+	case known && k.hint == "" && flag != name:
+		return "use `--" + flag + "`"
+	case flags == nil || len(values) == 0:
 		return withoutLinks(k.hint)
 	}
 	var hints []string

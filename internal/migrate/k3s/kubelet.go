@@ -69,7 +69,7 @@ func flagOfField(field string) string {
 		words = append(words, r)
 	}
 	return cmp.Or(map[string]string{
-		"cpuCFSQuota": "cpu-cfs-quota", "podPidsLimit": "pod-max-pids", "reservedSystemCPUs": "reserved-cpus", "memorySwap": "memory-swap-behavior",
+		"cpuCFSQuota": "cpu-cfs-quota", "podPidsLimit": "pod-max-pids", "memorySwap": "memory-swap-behavior",
 		"imageGCHighThresholdPercent": "image-gc-high-threshold", "imageGCLowThresholdPercent": "image-gc-low-threshold",
 		"imageMinimumGCAge": "minimum-image-ttl-duration", "imageMaximumGCAge": "image-maximum-gc-age", "staticPodPath": "pod-manifest-path",
 		"authentication": "anonymous-auth", "authorization": "authorization-mode", "serverTLSBootstrap": "rotate-server-certificates",
