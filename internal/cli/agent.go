@@ -38,6 +38,9 @@ func runAgent(c *cli.Context) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
+	if stopped, err := resumeMigration(c); stopped || err != nil {
+		return err
+	}
 	if err := resumeReplacement(c, datadir.Agent); err != nil {
 		return err
 	}

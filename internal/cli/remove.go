@@ -71,8 +71,8 @@ type remover struct {
 	deleteData bool
 	// unused is set if no cluster has been ready here, so that nobody has saved a backup.
 	unused bool
-	// keepDir keeps the directory itself.
-	keepDir bool
+	// keepDir keeps the directory itself, and keepState all that is in it.
+	keepDir, keepState bool
 	// notes tell the user what was not removed, and what is left to do.
 	notes []string
 }
@@ -95,7 +95,10 @@ func (r *remover) run(ctx context.Context) error {
 		errs = append(errs, confdir.Dirs{Own: containerd.CNIConfDir(r.dir)}.Unpublish(), external.Remove(r.dir))
 	}
 	if purged == nil {
-		errs = append(errs, node.RemoveCgroup(instance.Of(r.dir)), r.removeDataDir(ctx))
+		errs = append(errs, node.RemoveCgroup(instance.Of(r.dir)))
+	}
+	if purged == nil && !r.keepState {
+		errs = append(errs, r.removeDataDir(ctx))
 	}
 	if errors.Join(errs...) == nil {
 		errs = append(errs, r.removeOutside())

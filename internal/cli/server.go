@@ -46,6 +46,9 @@ func runServer(c *cli.Context) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
+	if stopped, err := resumeMigration(c); stopped || err != nil {
+		return err
+	}
 	if err := resumeReplacement(c, datadir.Server); err != nil {
 		return err
 	}

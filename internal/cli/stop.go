@@ -48,7 +48,7 @@ func runStop(c *cli.Context, all bool) error {
 	if err := requireRoot(commandLine(c)); err != nil {
 		return err
 	}
-	if err := stopInstance(c, dir, all); err != nil {
+	if err := stopInstance(c.Context, dir, all); err != nil {
 		return fmt.Errorf("%s: %w", c.Command.Name, err)
 	}
 	if all {
@@ -59,7 +59,7 @@ func runStop(c *cli.Context, all bool) error {
 	return nil
 }
 
-func stopInstance(c *cli.Context, dir string, all bool) error {
+func stopInstance(ctx context.Context, dir string, all bool) error {
 	marker, err := datadir.ReadMarker(dir)
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func stopInstance(c *cli.Context, dir string, all bool) error {
 	if all && owner != nil && os.WriteFile(stopAllFile(dir, owner.PID), nil, 0o600) == nil { // or else they only get SIGTERM
 		defer os.Remove(stopAllFile(dir, owner.PID))
 	}
-	if err := stopProcess(c.Context, service, owner); err != nil || !all {
+	if err := stopProcess(ctx, service, owner); err != nil || !all {
 		return err
 	}
 	if marker != nil {
@@ -88,7 +88,7 @@ func stopInstance(c *cli.Context, dir string, all bool) error {
 		}
 		defer lock.Close()
 	}
-	return node.StopContainers(c.Context, dir)
+	return node.StopContainers(ctx, dir)
 }
 
 // stopProcess stops the service or the owner, which may both be nil, and waits for as long as the pods need.

@@ -57,6 +57,9 @@ func runUninstall(c *cli.Context) error {
 	if err := requireRoot("skiff uninstall"); err != nil {
 		return err
 	}
+	if err := checkNoMigration(dir); err != nil {
+		return fmt.Errorf("uninstall: %w; nothing was removed", err)
+	}
 	if err := datadir.CheckDisks(dir); err != nil && !c.Bool("force") {
 		return fmt.Errorf("uninstall: %w; nothing was removed", err)
 	}

@@ -25,6 +25,7 @@ var removers = map[string]string{
 	"internal/files/datadir.steps":             "the plan of a restore or rejoin that is complete",
 	"internal/files/datadir.removeAll":         "the entries of the tables in entries.go, at an uninstall",
 	"internal/host/initsystem.forget":          "runit's state of Skiff's service",
+	"internal/migrate/move.removeTree":         "the parts of k3s that Removals lists, without volumes and what is mounted",
 	"runtime/cni.Remove":                       "the addresses of pods, in /run",
 	"runtime/containerd.Cleanup":               "unused snapshots",
 	"runtime/containerd.discard":               "the runtime's directories after damage, once the images' files are linked elsewhere and nothing is mounted",

@@ -23,10 +23,7 @@ var (
 // looks for its name in the node's other directories: PersistentVolumes cannot be changed when the data
 // directory or a disk moves.
 func (m *Manager) find(path string) (place, error) {
-	named := place{directory(filepath.Dir(path)), filepath.Base(path)}
-	if filepath.Base(string(named.dir)) == trashDir {
-		named.dir = directory(filepath.Dir(string(named.dir)))
-	}
+	named := placeOf(path)
 	if _, ok := parseName(named.name); !ok || filepath.Clean(path) != path {
 		return place{}, errForeign
 	}
@@ -56,6 +53,15 @@ func (m *Manager) find(path string) (place, error) {
 		return place{}, errForeign
 	}
 	return place{}, errNoVolume
+}
+
+// placeOf returns the place that a path names, which may be in the trash.
+func placeOf(path string) place {
+	dir := filepath.Dir(path)
+	if filepath.Base(dir) == trashDir {
+		dir = filepath.Dir(dir)
+	}
+	return place{directory(dir), filepath.Base(path)}
 }
 
 func (p place) exists() bool { return exists(p.live()) || exists(p.trashed()) }

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"os"
+	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -73,6 +75,15 @@ func (m *Manager) remember(p place, objects volumeapi.Record) error {
 		return nil
 	}
 	return atomicfile.WriteSync(p.recordFile(), data, 0o600)
+}
+
+// Forget removes what a stopped node knows of the volume at a path, which may be in the trash, so that somebody else can have its files.
+func Forget(path string) error {
+	p := placeOf(path)
+	if !exists(p.recordFile()) && !exists(p.stampFile()) {
+		return nil
+	}
+	return errors.Join(atomicfile.Remove(p.stampFile()), atomicfile.Remove(p.recordFile()), atomicfile.SyncDir(filepath.Dir(p.recordFile())))
 }
 
 // tryRemember is remember for what has to work on a full disk, too.

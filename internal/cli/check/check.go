@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"skiff/internal/files/datadir"
+	"skiff/internal/migrate/move"
 	"skiff/internal/printable"
 	"skiff/proxy/overlay"
 )
@@ -144,6 +145,9 @@ func All(b Box) []Check {
 		{"address", b.address},
 		{"ports", b.ports},
 		{"other clusters", b.others},
+	}
+	if move.Exists(move.Dir) {
+		checks = append(checks, Check{"migration", b.migration})
 	}
 	if b.Ranges != nil {
 		checks = append(checks, Check{"address ranges", b.ranges})

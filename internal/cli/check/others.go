@@ -10,6 +10,7 @@ import (
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/distribution"
 	"skiff/internal/host/hostnet"
+	"skiff/internal/migrate/move"
 	"skiff/runtime/containerd"
 	"skiff/runtime/instance"
 )
@@ -36,6 +37,18 @@ func (b Box) others(context.Context) Result {
 		return b.otherPods()
 	}
 	return ok("none")
+}
+
+// migration looks for a move from k3s that is neither finished nor undone.
+func (b Box) migration(context.Context) Result {
+	j, err := move.Read(move.Dir)
+	switch {
+	case err != nil:
+		return warn(err.Error(), "see `skiff migrate status`")
+	case j == nil || j.DataDir != b.DataDir:
+		return ok("none")
+	}
+	return warn(j.State())
 }
 
 // otherPods looks for running pods of a skiff with another data directory. For an agent it only

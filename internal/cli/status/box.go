@@ -39,6 +39,7 @@ var changing = map[string]struct {
 	"data directory":     {"DataDirUnusable", 0, false},
 	"volume directories": {"VolumeDiskMissing", 0, false},
 	"other clusters":     {"OtherClusterRunning", 10 * time.Minute, false},
+	"migration":          {"MigrationUnfinished", time.Second, false},
 	"registries":         {"RegistryConfigInvalid", time.Second, false},
 }
 

@@ -26,7 +26,7 @@ const deletesData = ", which deletes its cluster and may delete its volumes: cop
 
 // All lists the other distributions.
 var All = []Distribution{
-	{"k3s", []string{"k3s", "k3s-server", "k3s-agent"}, "/var/lib/rancher/k3s", "k3s-uninstall.sh (on an agent k3s-agent-uninstall.sh), which deletes its volumes: move /var/lib/rancher/k3s/storage away first"},
+	{"k3s", []string{"k3s", "k3s-server", "k3s-agent"}, "/var/lib/rancher/k3s", "`skiff migrate k3s` takes its applications and volumes over, while k3s-uninstall.sh deletes them"},
 	{"RKE2", []string{"rke2"}, "/var/lib/rancher/rke2", "rke2-uninstall.sh" + deletesData},
 	{"k0s", []string{"k0s"}, "/var/lib/k0s", "k0s stop; k0s reset" + deletesData},
 	{"MicroK8s", []string{"kubelite"}, "/var/snap/microk8s", "snap remove --purge microk8s" + deletesData},
@@ -36,16 +36,22 @@ var All = []Distribution{
 // volumesDir is the directory in Data that may be left for Skiff to take over. Only k3s has one.
 const volumesDir = "storage"
 
-// Installed reports whether the distribution is installed on the box. Directories alone do not show that: hostPath volumes
-// in manifests for the distribution create them.
+// K3sGuard is the file with which a migration keeps k3s from starting.
+const K3sGuard = "/etc/rancher/k3s/config.yaml.d/zz-skiff.yaml"
+
+// Installed reports whether the distribution is installed on the box, and can start. Directories alone do not show that:
+// hostPath volumes in manifests for the distribution create them.
 func (d Distribution) Installed() (found bool) {
+	if _, err := os.Stat(K3sGuard); err == nil && d.Name == K3s().Name {
+		return false
+	}
 	data, err := filepath.EvalSymlinks(d.Data)
 	if err != nil {
 		return false
 	}
 	_ = filepath.WalkDir(data, func(path string, entry fs.DirEntry, err error) error {
 		switch {
-		case path == filepath.Join(data, volumesDir) && entry.IsDir():
+		case (path == filepath.Join(data, volumesDir) || path == filepath.Join(data, ".skiff")) && entry.IsDir():
 			return filepath.SkipDir
 		case err != nil || !entry.IsDir(): // without root, the directory cannot be read
 			found = true

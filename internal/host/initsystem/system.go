@@ -15,10 +15,15 @@ type Service struct {
 	Program string
 	// DataDir is the data directory that the service uses.
 	DataDir string
+	// Other, instead of all that, is the name of another program's service, which systemd and OpenRC can start, stop and enable.
+	Other string
 }
 
-// Name returns the name of the service: skiff or skiff-agent.
+// Name returns the name of the service: Other, skiff or skiff-agent.
 func (s Service) Name() string {
+	if s.Other != "" {
+		return s.Other
+	}
 	if s.Role == datadir.Agent {
 		return "skiff-agent"
 	}
