@@ -53,11 +53,11 @@ func load(ctx context.Context, in Input, p *pki.PKI, wrap func(*mvcc.Store) (sto
 	var earlier []objects.Note
 	for plan := in.Plan; ; {
 		l := &loader{cfg: in.Config, rootCA: p.Server.PEM(), backend: mvcc.NewStoreWithLimits(mvcc.Limits{Events: 1, Bytes: 1})}
+		// Clients that have watched the other cluster must find their revisions too old, and list again.
+		l.backend.State().Advance(plan.Revision)
 		if err := l.open(wrap); err != nil {
 			return nil, err
 		}
-		// Clients that have watched the other cluster must find their revisions too old, and list again.
-		l.backend.State().Advance(plan.Revision)
 		refused, err := l.addAll(ctx, plan.Objects)
 		if err != nil || len(refused) == 0 {
 			l.notes = append(earlier, l.notes...)

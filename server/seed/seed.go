@@ -123,12 +123,16 @@ func (memoryStore) Purged() (int64, error) { return 0, nil }
 
 // encrypted returns a store that encrypts what the configuration says, with a key that it writes to the data directory dir.
 func encrypted(ctx context.Context, cfg *config.Config, dir string, s *mvcc.Store) (store.Store, error) {
-	key, err := cfg.Encryption.KEK(dir).Open(ctx) // an earlier attempt may have made one
+	options := cfg.Encryption
+	if err := options.KeepProtection(dir); err != nil {
+		return nil, err
+	}
+	key, err := options.KEK(dir).Open(ctx) // an earlier attempt may have made one
 	if err != nil {
 		return nil, err
 	}
 	keys, err := encryption.Open(ctx, encryption.Config{
-		Store: memoryStore{s}, Server: cfg.NodeName, KEK: cfg.Encryption.KEK(dir), Resources: cfg.Encryption.Resources, Log: slog.Default(),
+		Store: memoryStore{s}, Server: cfg.NodeName, KEK: options.KEK(dir), Resources: options.Resources, Log: slog.Default(),
 		Identity: func() (string, error) { return pki.Secret(datadir.PKI(dir), "encryption") },
 		Members:  func(context.Context) []string { return []string{cfg.NodeName} },
 	}, key)

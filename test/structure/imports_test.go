@@ -158,6 +158,8 @@ var rules = []rule{
 	{"server/encryption", []string{"server/api/adminapi", "server/registry", "server/registry/builtin", "internal/pki", "store"},
 		"all values are encrypted between the registry and the store; the table lists the resources"},
 	{"server/api/adminapi", nil, "skiff's own endpoints share the format of their responses"},
+	{"server/seed", append([]string{"server/admission/...", "server/config", "server/controllers/definitions", "server/controllers/ingress/translate", "server/controllers/reconcile/history",
+		"server/encryption", "server/extensions/crd", "server/registry/...", "store/..."}, access...), "a seed has objects as a server would have stored them, but no server runs"},
 	{"server/backup/nsrestore", []string{"server/backup", "server/encryption", "server/registry", "store", "store/fsm"}, "an archive has objects as the store had them"},
 	{"server/backup/volumerepo", append([]string{"server/backup"}, access...), "the data of volumes goes where the archives do"},
 	{"server/backup", []string{"server/api/adminapi", "internal/pki", "store", "store/cluster", "store/fsm"}, "a backup contains a server's identities, files and state"},

@@ -96,7 +96,7 @@ func TestNotReady(t *testing.T) {
 	answers := map[string]string{
 		"/api/v1/pods": `{"items":[` + pod("up", `{"conditions":[{"type":"Ready","status":"True"}]}`) + "," +
 			pod("down", `{"containerStatuses":[{"state":{"waiting":{"reason":"ErrImagePull","message":"no route"}}}]}`) + `]}`,
-		"/apis/apps/v1/replicasets": `{"items":[{"metadata":{"uid":"rs","ownerReferences":[{"kind":"Deployment","name":"web","controller":true}]}}]}`,
+		"/apis/apps/v1/replicasets": `{"items":[{"metadata":{"uid":"rs","ownerReferences":[{"apiVersion":"apps/v1","kind":"Deployment","name":"web","controller":true}]}}]}`,
 	}
 	client := kubernetes.NewForConfigOrDie(serve(t, func(path string) string { return answers[path] }))
 	was := []objects.Workload{

@@ -7,13 +7,15 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 )
 
-// Workload is a Deployment, ReplicaSet, StatefulSet, DaemonSet or ReplicationController with ready pods, or a ready
-// pod of anything else. Pods that run to completion do not count.
+// Workload is what controls ready pods, such as a Deployment or an operator's object, or a ready pod without a
+// controller. Pods that run to completion do not count.
 type Workload struct {
 	Ref
 	// Ready is the number of ready pods, and Nodes has the node of each.
@@ -25,18 +27,13 @@ type Workload struct {
 type workloads map[types.UID]*metav1.OwnerReference
 
 func (w workloads) of(p *corev1.Pod) Ref {
-	switch owner := metav1.GetControllerOfNoCopy(p); {
-	case owner == nil:
-	case owner.APIVersion == "v1" && owner.Kind == "ReplicationController":
-		return Ref{"", "replicationcontrollers", p.Namespace, owner.Name}
-	case owner.APIVersion != "apps/v1":
-	case w[owner.UID] != nil && w[owner.UID].Kind == "Deployment":
-		return Ref{"apps", "deployments", p.Namespace, w[owner.UID].Name}
-	default:
-		resources := map[string]string{"ReplicaSet": "replicasets", "StatefulSet": "statefulsets", "DaemonSet": "daemonsets"}
-		return Ref{"apps", resources[owner.Kind], p.Namespace, owner.Name}
+	owner := metav1.GetControllerOfNoCopy(p)
+	if owner == nil {
+		return Ref{"", "pods", p.Namespace, p.Name}
 	}
-	return Ref{"", "pods", p.Namespace, p.Name}
+	owner = cmp.Or(w[owner.UID], owner)
+	resource, _ := meta.UnsafeGuessKindToResource(schema.FromAPIVersionAndKind(owner.APIVersion, owner.Kind)) // only a name for the user
+	return Ref{resource.Group, resource.Resource, p.Namespace, owner.Name}
 }
 
 func isReady(p *corev1.Pod) bool {
@@ -61,7 +58,9 @@ func Ready(objects []Object) (ready []Workload) {
 		if o.Into(&scaled) == nil && scaled.Spec.Replicas != nil {
 			wanted[o.Ref] = *scaled.Spec.Replicas
 		}
-		w[o.UID] = metav1.GetControllerOf(&scaled)
+		if o.Is("replicasets.apps") {
+			w[o.UID] = metav1.GetControllerOf(&scaled)
+		}
 	}
 	nodes := map[Ref][]string{}
 	for _, p := range All[corev1.Pod](objects, "", "pods") {

@@ -80,7 +80,7 @@ func (d *decider) decideTraefik() {
 	if lacks := d.proxyLacks(args); len(lacks) > 0 {
 		d.keepsTraefik = true
 		d.ask(chart.Ref, "disable", "ingress")
-		d.warn(chart.Ref, "Traefik comes along, and Skiff's own proxy is turned off, because that lacks %s", strings.Join(lacks, ", and "))
+		d.warn(chart.Ref, "Traefik comes along, and Skiff's own proxy is turned off, because it lacks: %s", strings.Join(lacks, "; "))
 		return
 	}
 	d.replacesTraefik = true
