@@ -26,6 +26,7 @@ usage() {
 Installs Skiff $VERSION, upgrades it, or removes it.
 
   install.sh [OPTION...] [server|agent] [FLAG...]
+  install.sh [OPTION...] migrate k3s [FLAG...]      take over from the k3s on this box
 
 Options:
   --version VERSION   install this version
@@ -112,6 +113,11 @@ main() {
 		uninstall "$@"
 		return
 	fi
+	if [ "${1:-}" = migrate ]; then
+		install_release "$@"
+		return
+	fi
+	set -- install "$@"
 	[ -z "$bin_dir" ] || set -- "$@" --bin-dir "$bin_dir"
 	[ "${INSTALL_SKIFF_SKIP_START:-}" != true ] || set -- "$@" --no-start
 	[ "${INSTALL_SKIFF_SKIP_ENABLE:-}" != true ] || set -- "$@" --no-start --no-enable
@@ -150,7 +156,7 @@ find_arch() {
 install_release() {
 	if [ "${INSTALL_SKIFF_SKIP_DOWNLOAD:-}" = true ]; then
 		find_installed || fail "INSTALL_SKIFF_SKIP_DOWNLOAD is set, but skiff is not installed; put it into ${bin_dir:-/usr/local/bin}"
-		run "$skiff" install "$@"
+		run "$skiff" "$@"
 		return
 	fi
 	archive=skiff-$arch.tar.gz
@@ -176,7 +182,7 @@ install_release() {
 		esac
 	fi
 	check_version
-	run "$dir/skiff-$arch" install "$@"
+	run "$dir/skiff-$arch" "$@"
 }
 
 # unpack FILE verifies an archive and unpacks it in the temporary directory.
@@ -192,8 +198,14 @@ uninstall() {
 	run "$skiff" uninstall --yes "$@"
 }
 
-# run runs a command of skiff. The rest of this script can be on its standard input.
-run() { "$@" </dev/null; }
+# run runs a command of skiff. The rest of this script can be on its standard input, so a migration asks at the terminal.
+run() {
+	if [ "$2" = migrate ] && [ -t 1 ] && (: </dev/tty) 2>/dev/null; then
+		"$@" </dev/tty
+	else
+		"$@" </dev/null
+	fi
+}
 
 # find_installed sets skiff to the installed executable.
 find_installed() {

@@ -150,10 +150,11 @@ func (b *k3sBox) StartK3s(ctx context.Context) error {
 	if err := errors.Join(b.system.SetEnabled(ctx, b.k3sService(), b.journal.K3s.Enabled), syncDisks("/etc")); err != nil {
 		return err
 	}
-	if is, err := b.system.Status(ctx, b.k3sService()); err != nil || is.Running {
-		return err
+	err := b.system.Start(ctx, b.k3sService())
+	if is, _ := b.system.Status(ctx, b.k3sService()); is.Running { // OpenRC refuses while it is starting the service at boot
+		return nil
 	}
-	return b.system.Start(ctx, b.k3sService())
+	return err
 }
 
 // k3sPID returns the process of k3s, 0 if it does not run.
@@ -252,11 +253,13 @@ func (b *k3sBox) StopK3s(ctx context.Context) error {
 	}
 }
 
+func (b *k3sBox) hasFlannel() bool { return b.node.Settings.Get("flannel-backend") != "none" }
+
 func (b *k3sBox) Clear(ctx context.Context) error {
 	left := b.node.Leftovers()
 	bundled, _ := filepath.Glob(filepath.Join(b.node.DataDir, "data/*/bin/aux")) // cannot fail
 	network := halt.Network{Links: left.Links, ToolDirs: append([]string{"/usr/sbin", "/sbin", "/usr/bin"}, bundled...)}
-	if b.node.Settings.Get("flannel-backend") != "none" {
+	if b.hasFlannel() {
 		network.PodCIDRs = b.parsed.box.Ranges["cluster-cidr"]
 	}
 	return errors.Join(halt.Unmount(left.MountPrefixes...), halt.ClearNetwork(ctx, network))

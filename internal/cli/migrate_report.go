@@ -80,9 +80,12 @@ func (b *k3sBox) report(ctx context.Context) (*moveReport, error) {
 		outlook: fmt.Sprintf("The applications stop, and start again in Skiff. If they are not ready after %s, k3s runs again.", b.journal.Timeout),
 	}
 	r.blocks.lines = b.blockers
-	r.addSettings(b.settings)
 	if err := b.reportObjects(ctx, r); err != nil {
 		return nil, err
+	}
+	r.addSettings(b.settings)
+	if b.hasFlannel() {
+		r.replaced.addf("flannel")
 	}
 	r.addData(b.placement)
 	r.addImages(b.images)
@@ -109,7 +112,10 @@ func (b *k3sBox) reportObjects(ctx context.Context, r *moveReport) error {
 		return err
 	}
 	r.heading += ", with " + string(b.node.Datastore())
-	r.addNotes(slices.Concat(trial.Notes, b.plan.Notes, b.unread))
+	unread := slices.DeleteFunc(slices.Clone(b.unread), func(api objects.Note) bool {
+		return slices.ContainsFunc(b.plan.Notes, func(n objects.Note) bool { return n.Ref == api.Ref && n.Fate != objects.Comes })
+	})
+	r.addNotes(slices.Concat(trial.Notes, b.plan.Notes, unread))
 	r.comes.addf("%s, with their UIDs and addresses", counted(trial.Stored, "object"))
 	r.comes.addf("%s that must be ready again", counted(len(b.plan.Ready), "application"))
 	for _, w := range b.plan.Ready {
@@ -135,7 +141,7 @@ func (r *moveReport) addNotes(notes []objects.Note) {
 			r.mind.addf("%s", line)
 		case objects.Replaced:
 			parts[n.By]++
-			r.replaced.detailf("%s", line)
+			r.replaced.detailf("%s: %s", n.By, line)
 		case objects.Remade:
 		}
 	}
@@ -157,9 +163,6 @@ func (r *moveReport) addSettings(p *k3s.Plan) {
 		default:
 			r.settings.addf("%s → %s", l.What, l.Text)
 		}
-	}
-	if disabled, _ := p.Config["disable"].([]string); !slices.Contains(disabled, "pod-network") {
-		r.replaced.addf("flannel")
 	}
 	kinds := map[string]int{}
 	for _, f := range p.Files {

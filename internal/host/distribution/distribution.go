@@ -26,7 +26,7 @@ const deletesData = ", which deletes its cluster and may delete its volumes: cop
 
 // All lists the other distributions.
 var All = []Distribution{
-	{"k3s", []string{"k3s", "k3s-server", "k3s-agent"}, "/var/lib/rancher/k3s", "`skiff migrate k3s` takes its applications and volumes over, while k3s-uninstall.sh deletes them"},
+	{"k3s", []string{"k3s", "k3s-server", "k3s-agent"}, "/var/lib/rancher/k3s", "k3s-uninstall.sh, which deletes its volumes; or keep them and its applications with `skiff migrate k3s`"},
 	{"RKE2", []string{"rke2"}, "/var/lib/rancher/rke2", "rke2-uninstall.sh" + deletesData},
 	{"k0s", []string{"k0s"}, "/var/lib/k0s", "k0s stop; k0s reset" + deletesData},
 	{"MicroK8s", []string{"kubelite"}, "/var/snap/microk8s", "snap remove --purge microk8s" + deletesData},
