@@ -112,6 +112,7 @@ func newApp(stdout, stderr io.Writer) *cli.App {
 			secretsCommand(),
 			volumeCommand(),
 			manifestCommand(),
+			composeCommand(),
 			backupCommand(),
 			storeCommand(),
 			imagesCommand(),

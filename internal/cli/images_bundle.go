@@ -17,6 +17,7 @@ import (
 	"skiff/agent/kubelet"
 	"skiff/internal/files/datadir"
 	"skiff/internal/printable"
+	"skiff/internal/programs"
 	"skiff/internal/protocol/helmchart"
 	"skiff/runtime/containerd/bundle"
 	"skiff/runtime/containerd/registry"
@@ -67,7 +68,7 @@ func bundleImages(c *cli.Context) error {
 }
 
 func writeBundle(c *cli.Context, path, data string, search *helmchart.ImageSearch) error {
-	kubectl, err := kubectlPath(data, withHome(os.Environ()))
+	kubectl, err := programPath(data, withHome(os.Environ()), programs.Kubectl)
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func runKubectl(c *cli.Context) error {
 			return err
 		}
 	}
-	path, err := kubectlPath(data, environ)
+	path, err := programPath(data, environ, programs.Kubectl)
 	if err != nil {
 		return fmt.Errorf("kubectl: %w", err)
 	}
@@ -51,10 +51,10 @@ func runKubectl(c *cli.Context) error {
 	return fmt.Errorf("kubectl: run %s: %w", path, err)
 }
 
-// kubectlPath extracts kubectl and returns its path. For root it is in the data directory, if there
+// programPath extracts an embedded program and returns its path. For root it is in the data directory, if there
 // is one, and otherwise in the user's cache. If that directory is mounted noexec, full or read-only,
-// or if others could replace the file, kubectl is extracted into memory.
-func kubectlPath(dataDir string, environ []string) (string, error) {
+// or if others could replace the file, it is extracted into memory.
+func programPath(dataDir string, environ []string, name string) (string, error) {
 	dir := ""
 	if m, err := datadir.ReadMarker(dataDir); err == nil && m != nil && os.Geteuid() == 0 && mounts.CheckPresent(filepath.Join(dataDir, "bin")) == nil {
 		dir = filepath.Join(dataDir, "bin")
@@ -65,13 +65,13 @@ func kubectlPath(dataDir string, environ []string) (string, error) {
 		}
 	}
 	if dir == "" || !onlyOurs(dir) || programs.CheckExec(dir) != nil {
-		return programs.StageInMemory(programs.Kubectl)
+		return programs.StageInMemory(name)
 	}
-	staged, err := programs.Stage(dir, programs.Kubectl)
+	staged, err := programs.Stage(dir, name)
 	if err != nil {
-		return programs.StageInMemory(programs.Kubectl)
+		return programs.StageInMemory(name)
 	}
-	return filepath.Join(staged, programs.Kubectl), nil
+	return filepath.Join(staged, name), nil
 }
 
 // cacheDir returns the user's cache directory, "" if there is none.

@@ -38,7 +38,7 @@ var state = slices.Concat(
 // early is like state, but may exist before the marker. These names are nobody else's, except for that of the token,
 // which stays if it was there first (see found).
 var early = append(
-	in("bin/"+hex(12), ".checked.json", "runc", "container-monitor", "skiff-cni", "containerd-shim-runc-v2", "kubectl", "skiff-backup", "volume-fence", ".*-[0-9]*"),
+	in("bin/"+hex(12), ".checked.json", "runc", "container-monitor", "skiff-cni", "containerd-shim-runc-v2", "kubectl", "skiff-backup", "skiff-compose", "volume-fence", ".*-[0-9]*"),
 	TokenFile, "releases/v*/skiff-*.tar.gz", "quickstart.log", "quickstart.pid",
 )
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
@@ -94,4 +95,10 @@ func IsSafeSysctl(name string) bool {
 		return true
 	}
 	return false
+}
+
+// IsDevicePath reports whether a hostPath can be among Options.Devices. Elsewhere, a pod could have made the device itself.
+func IsDevicePath(hostPath string) bool {
+	clean := path.Clean(hostPath) + "/"
+	return clean != "/dev/" && strings.HasPrefix(clean, "/dev/") && !strings.HasPrefix(clean, "/dev/shm/") && !strings.HasPrefix(clean, "/dev/hugepages/")
 }

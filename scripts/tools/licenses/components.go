@@ -29,6 +29,7 @@ var builds = []struct {
 		"skiff/internal/programs/kubectl": "kubectl",
 		"skiff/runtime/cni/plugin":        "skiff-cni",
 		"skiff/internal/programs/backup":  "skiff-backup",
+		"skiff/internal/programs/compose": "skiff-compose",
 		"skiff/internal/programs/fence":   "volume-fence",
 		"skiff/runtime/shim":              "shim",
 		"skiff/test/exampleapp":           "example",
