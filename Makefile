@@ -172,6 +172,11 @@ test-install: build ## install, reboot, upgrade from an earlier commit, FROM=HEA
 test-apps: build ## run real applications from the manifests of their charts: all in docs/guides/applications.md, or APPS='redis nginx'; needs root
 	SKIFF_APPS='$(or $(APPS),all)' go test ./test/apps -count=1 -v -parallel 2 -timeout 2h
 
+.PHONY: test-migrate
+test-migrate: root build ## move boxes from a stand-in for k3s and back, with power cuts: all tests, or TEST=Downtime; needs root
+	scripts/deps --tests
+	SKIFF_MIGRATE=1 go test ./test/migrate -count=1 -v -timeout 2h -run '$(TEST)'
+
 .PHONY: test-ecosystem
 test-ecosystem: build ## build and run real operators and tools: all in docs/reference/compatibility.md, or SOFTWARE='helm operator'; needs root
 	SKIFF_ECOSYSTEM='$(or $(SOFTWARE),all)' go test ./test/ecosystem -count=1 -v -parallel 2 -timeout 3h

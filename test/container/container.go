@@ -131,9 +131,12 @@ const rootMark = ".container"
 // that, a command in its namespaces would see the files of the machine.
 func (c *Container) entered() bool {
 	c.pid = firstProcess(c.first.Process.Pid)
-	_, err := os.Stat(fmt.Sprintf("/proc/%d/root/%s", c.pid, rootMark))
+	_, err := os.Stat(filepath.Join(c.Root(), rootMark))
 	return err == nil
 }
+
+// Root returns the path at which the machine sees the files and mounts of the running container.
+func (c *Container) Root() string { return fmt.Sprintf("/proc/%d/root", c.pid) }
 
 // firstProcess returns the child of unshare(1), 0 if there is none yet.
 func firstProcess(unshare int) (pid int) {

@@ -32,7 +32,7 @@ func (c *Container) cutDisk() error {
 	if c.cfg.Disk == 0 || !c.entered() {
 		return nil
 	}
-	root, err := os.Open(fmt.Sprintf("/proc/%d/root", c.pid))
+	root, err := os.Open(c.Root())
 	if err != nil {
 		return err
 	}

@@ -74,7 +74,7 @@ func New(t testing.TB, cfg Config) *Box {
 		if t.Failed() {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
-			out, _ := b.Command(ctx, "sh", "-c", `tail -n 40 /var/log/*.log /var/lib/skiff-migration/log /var/lib/skiff-migration/*.json | cut -c -400; `+kubectl+`get pods -A -o wide`).CombinedOutput()
+			out, _ := b.Command(ctx, "sh", "-c", `tail -n 40 /var/log/*.log /var/lib/skiff-migration/log /var/lib/skiff-migration/*.json | tr -d '\000' | cut -c -400; `+kubectl+`get pods -A -o wide`).CombinedOutput()
 			t.Logf("%s:\n%s", b.Name, out)
 		}
 	})
@@ -129,6 +129,16 @@ func (b *Box) awaitNode(name string) {
 	b.t.Helper()
 	b.Eventually(kubectl + "wait --for=condition=Ready node/" + name)
 }
+
+// In returns the box for use in a subtest.
+func (b *Box) In(t testing.TB) *Box {
+	in := *b
+	in.t = t
+	return &in
+}
+
+// Path returns where the test sees a file of the box, until the next power cut.
+func (b *Box) Path(path string) string { return b.container.Root() + path }
 
 // Command prepares a command of root.
 func (b *Box) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
@@ -219,24 +229,4 @@ func Send(from *host.Host, request *http.Request, timeout time.Duration) (string
 		err = fmt.Errorf("%s: %s", response.Status, text)
 	}
 	return string(text), err
-}
-
-// PowerOff ends everything at once. Only what was synced to the disk stays.
-func (b *Box) PowerOff() {
-	b.t.Helper()
-	b.container.PowerOff()
-	b.Host.PowerCut()
-}
-
-// PowerOn boots the box, and does not wait for its services.
-func (b *Box) PowerOn() {
-	b.t.Helper()
-	b.container.PowerOn()
-}
-
-// PowerCut is PowerOff and PowerOn.
-func (b *Box) PowerCut() {
-	b.t.Helper()
-	b.PowerOff()
-	b.PowerOn()
 }

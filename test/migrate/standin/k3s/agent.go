@@ -82,6 +82,8 @@ restrict_oom_score_adj = true # not every machine lets root lower it
 registry.config_path = "%[1]s/agent/etc/containerd/certs.d"
 cni = {bin_dir = "%[1]s/data/cni", conf_dir = "%[1]s/agent/etc/cni/net.d"}
 `, n.dir, containerdSocket), 0o644)
+	// A power cut leaves these empty. The containerd of k3s copes with that, but Debian's does not.
+	check(run("sh", "-c", "[ ! -d $0 ] || find $0 -type f -empty -delete", "/var/lib/cni/results"))
 	n.launch(exec.Command("containerd", "--config", config, "--log-level", "warn"))
 	retry("containerd", func() error {
 		return run("ctr", slices.Concat(ctrFlags, []string{"--connect-timeout=1s", "version"})...)
