@@ -55,7 +55,7 @@ func (b *k3sBox) convertSettings(context.Context) (err error) {
 	for _, s := range b.plan.Settings {
 		b.settings.Add(s.From, s.Key, s.Values...)
 	}
-	err = b.settings.Check(func(text []byte, _ bool) error {
+	err = b.settings.Check(func(text []byte) error {
 		values, err := b.newSettings(text)
 		if err == nil {
 			b.parsed, err = parseSettings(b.journal.Role, values)

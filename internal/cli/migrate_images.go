@@ -187,7 +187,8 @@ func takeImages(ctx context.Context, from *containerd.Foreign, kubeletDir, dataD
 			}
 		}
 	}
-	return daemon.SyncImages(ctx)
+	// The hour in which pods keep their images begins now.
+	return errors.Join(daemon.SyncImages(ctx), image.Inherit(dataDir, nil))
 }
 
 // recordImages tells the kubelet which images it may collect, and which pods may use them.

@@ -302,7 +302,7 @@ func (b *k3sBox) checkSpace() error {
 		return fmt.Errorf("%s: %w", dir, err)
 	}
 	if free := int64(fs.Bavail) * int64(fs.Bsize); free < need { //nolint:unconvert // it has 32 bits on ARM
-		b.blockers = append(b.blockers, fmt.Sprintf("too little space: the move needs %s in %s, which has %s free; remove unused images with `k3s crictl rmi --prune`, or choose a --data-dir on another disk",
+		b.blockers = append(b.blockers, fmt.Sprintf("too little space: the move needs %s in %s, which has %s free; free some, or choose a --data-dir on another disk",
 			printable.Bytes(need), dir, printable.Bytes(free)))
 	}
 	return nil

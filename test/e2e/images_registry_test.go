@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -68,7 +69,9 @@ func (r *imageRegistry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if req.Method == http.MethodGet {
 		r.downloads[what]++
 	}
-	w.Header().Set("Content-Type", "application/vnd.docker.distribution.manifest.v2+json")
+	var manifest struct{ MediaType string }
+	_ = json.Unmarshal(data, &manifest) // blobs have no type
+	w.Header().Set("Content-Type", manifest.MediaType)
 	w.Header().Set("Docker-Content-Digest", digest.FromBytes(data).String())
 	http.ServeContent(w, req, "", time.Time{}, bytes.NewReader(data))
 }

@@ -74,8 +74,7 @@ func apiServerFlags() table {
 // accessFlags returns the API server's flags that decide who may do what.
 func accessFlags() table {
 	return table{
-		// With false, no box could join.
-		converted("anonymous-auth", vital, "", (*Plan).setSame).unless("false"),
+		converted("anonymous-auth", vital, "", (*Plan).anonymous),
 		same("authentication-config authentication-token-webhook-config-file authorization-config admission-control-config-file oidc-ca-file", file|vital),
 		same("authentication-token-webhook-version authentication-token-webhook-cache-ttl", vital),
 		same("oidc-issuer-url oidc-client-id oidc-username-claim oidc-username-prefix oidc-groups-claim oidc-groups-prefix", vital),

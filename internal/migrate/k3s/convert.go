@@ -173,6 +173,14 @@ func (p *Plan) storageDir(s Setting) {
 	p.say(Kept, "it is added to `--volume-dir`, and its volumes stay there")
 }
 
+func (p *Plan) anonymous(s Setting) {
+	if !isTrue(s.value()) {
+		p.say(Needless, "not needed: without credentials, Skiff only serves its health, its version, and boxes that join")
+		return
+	}
+	p.set(s.Key, "true")
+}
+
 func (p *Plan) auditLog(s Setting) {
 	if p.node.Removes(s.value()) {
 		p.say(Kept, "the log continues in "+p.to.DataDir+"/audit, because k3s-uninstall.sh deletes this folder with the old one")

@@ -28,16 +28,6 @@ func (p *Plan) userFiles() {
 	p.imageArchives()
 }
 
-// Manifests returns the manifests that Skiff will apply, relative to k3s's folder.
-func (p *Plan) Manifests() (names []string) {
-	for _, f := range p.Files {
-		if f.Kind == ManifestFile {
-			names = append(names, strings.TrimPrefix(f.From, p.node.manifestsDir()+"/"))
-		}
-	}
-	return names
-}
-
 // walk returns the files below a folder that are not hidden, relative to it. Like k3s, it follows links to
 // folders, but not the links to folders in those.
 func (p *Plan) walk(dir string, follow bool) (names []string) {
@@ -78,7 +68,7 @@ func (p *Plan) take(kind, dir, name, to string) {
 
 // isPackaged reports whether k3s writes a manifest at each start.
 func isPackaged(name string) bool {
-	return slices.Contains(strings.Fields(`ccm.yaml coredns.yaml gateway-api-crd.yaml local-storage.yaml rolebindings.yaml runtimes.yaml traefik.yaml
+	return slices.Contains(strings.Fields(`ccm.yaml coredns.yaml local-storage.yaml rolebindings.yaml runtimes.yaml traefik.yaml
 		metrics-server/aggregated-metrics-reader.yaml metrics-server/auth-delegator.yaml metrics-server/auth-reader.yaml metrics-server/metrics-apiservice.yaml
 		metrics-server/metrics-server-deployment.yaml metrics-server/metrics-server-service.yaml metrics-server/resource-reader.yaml`), name)
 }
@@ -93,6 +83,7 @@ func (p *Plan) manifests() {
 		base, path := filepath.Base(name), filepath.Join(dir, name)
 		switch skipped, skips := strings.CutSuffix(name, ".skip"); {
 		case isPackaged(skipped):
+		case name == "gateway-api-crd.yaml" && bytes.Contains(p.read(path), []byte("/static/charts/gateway-api-crd")): // only new versions have it, so the name may be the user's
 		case p.node.disablesManifest(skipped):
 			p.skip(path, Needless, "k3s has it in `disable`")
 		case slices.Contains([]string{"compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"}, base):
@@ -104,6 +95,20 @@ func (p *Plan) manifests() {
 		case p.node.Removes(resolved(path)):
 			p.skip(path, Lost, "it is not a manifest; k3s-uninstall.sh would delete it")
 		}
+	}
+	for _, name := range names {
+		if first, _, nested := strings.Cut(name, "/"); nested {
+			p.linkFolder(filepath.Join(dir, first), filepath.Join(p.to.DataDir, datadir.ManifestsDir, first))
+		}
+	}
+}
+
+// linkFolder replaces the links to the files of a folder by one to the folder, so that new files have their effect too.
+// That is not possible if Skiff must not see one of them.
+func (p *Plan) linkFolder(from, to string) {
+	if target := resolved(from); !p.node.Removes(target) && !slices.ContainsFunc(p.Skipped, func(l Line) bool { return isIn(l.What, from) }) {
+		p.Files = slices.DeleteFunc(p.Files, func(f File) bool { return isIn(f.To, to) })
+		p.add(File{Kind: ManifestFile, From: from, To: to, Link: target})
 	}
 }
 

@@ -50,6 +50,9 @@ func Find(name string) (*Node, error) {
 	return find("/", name, running)
 }
 
+// InstalledIn is like Find, for the files of a box in a directory.
+func InstalledIn(root string) (*Node, error) { return find(root, "", nil) }
+
 func find(root, name string, running *distribution.Process) (*Node, error) {
 	all, err := findServices(root)
 	if err != nil {

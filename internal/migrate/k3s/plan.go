@@ -256,7 +256,7 @@ func (p *Plan) ConfigYAML() []byte {
 
 // Check removes the settings that Skiff would not start with, and says why in their lines. parse is Skiff's own
 // parser for a configuration file: each line of its error names a key.
-func (p *Plan) Check(parse func(config []byte, agent bool) error) error {
+func (p *Plan) Check(parse func(config []byte) error) error {
 	for {
 		config := p.ConfigYAML()
 		for _, f := range slices.Backward(p.Files) { // the copies do not exist yet
@@ -264,7 +264,7 @@ func (p *Plan) Check(parse func(config []byte, agent bool) error) error {
 				config = bytes.ReplaceAll(config, []byte(" "+f.named+"\n"), []byte(" "+f.original+"\n"))
 			}
 		}
-		err := parse(config, p.node.Agent)
+		err := parse(config)
 		if err == nil {
 			return nil
 		}

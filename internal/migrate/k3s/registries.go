@@ -22,15 +22,16 @@ func (p *Plan) registries() {
 	if !exists(path) {
 		return
 	}
-	var sections map[string]map[string]map[string]any
+	var sections map[string]any
 	if err := yaml.Unmarshal(p.read(path), &sections); err != nil {
 		p.errs = append(p.errs, fmt.Errorf("%s: %w", path, err))
 	}
 	p.takeWithReferences(RegistryFile, path, p.registriesFile())
 	for _, section := range slices.Sorted(maps.Keys(sections)) {
-		for _, host := range slices.Sorted(maps.Keys(sections[section])) {
-			entry := sections[section][host]
-			if len(entry) == 0 {
+		hosts, _ := sections[section].(map[string]any) // k3s ignores other sections
+		for _, host := range slices.Sorted(maps.Keys(hosts)) {
+			entry, _ := hosts[host].(map[string]any)
+			if len(entry) == 0 && section == "mirrors" {
 				p.begin(section+": "+host, path, 0)
 				p.say(Needless, "not needed: nodes share the images of all registries")
 			}

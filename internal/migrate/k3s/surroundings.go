@@ -103,7 +103,7 @@ func (p *Plan) containerdFiles() {
 	}
 	networks, _ := filepath.Glob(filepath.Join(etc, "cni/net.d/*.conf*"))
 	for _, path := range networks {
-		if filepath.Base(path) != "10-flannel.conflist" {
+		if filepath.Base(path) != "10-flannel.conflist" && p.node.Settings.Get("flannel-backend") != "none" { // then k3s does not read it
 			p.begin("a CNI configuration", path, 0)
 			p.say(Blocks, "pods would start without this network, because Skiff uses /etc/cni/net.d and /opt/cni/bin; uninstall the program that wrote it, remove the file, and install the program for these folders after the move")
 		}

@@ -20,8 +20,8 @@ import (
 
 // Containerd is Debian's containerd on a host, for --container-runtime-endpoint.
 type Containerd struct {
-	// Socket is its CRI socket. ConfDir and BinDir are its directories for CNI.
-	Socket, ConfDir, BinDir string
+	// Socket is its CRI socket, and Root has its images. ConfDir and BinDir are its directories for CNI.
+	Socket, Root, ConfDir, BinDir string
 
 	h *Host
 	// programs has the executables, and dir all other files.
@@ -57,7 +57,7 @@ func (h *Host) StartContainerd(release string) *Containerd {
 		h.t.Fatal(err)
 	}
 	dir := filepath.Join(h.Dir, "containerd")
-	c := &Containerd{Socket: dir + "/containerd.sock", ConfDir: dir + "/net.d", BinDir: dir + "/bin", h: h, programs: programs, dir: dir}
+	c := &Containerd{Socket: dir + "/containerd.sock", Root: dir + "/root", ConfDir: dir + "/net.d", BinDir: dir + "/bin", h: h, programs: programs, dir: dir}
 	h.must("sh", []string{"-c", `mkdir -p /run/containerd "$1" && mount -t tmpfs containerd /run/containerd && cp "$0/loopback" "$1"`, programs, c.BinDir})
 	c.write("config.toml", fmt.Appendf(nil, containerdConfig, dir))
 	h.containerd = c
@@ -108,7 +108,13 @@ func (c *Containerd) Flags() []string {
 // Import imports an image archive.
 func (c *Containerd) Import(archive string) {
 	c.h.t.Helper()
-	c.h.must(filepath.Join(c.programs, "ctr"), []string{"--address", c.Socket, "--namespace", "k8s.io", "images", "import", archive})
+	c.Ctr("images", "import", archive)
+}
+
+// Ctr runs ctr in the namespace of pods, and returns its output.
+func (c *Containerd) Ctr(args ...string) string {
+	c.h.t.Helper()
+	return c.h.must(filepath.Join(c.programs, "ctr"), append([]string{"--address", c.Socket, "--namespace", "k8s.io"}, args...))
 }
 
 // Mirror makes it pull the images of a registry from a URL.
