@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "rewrite the tables of flags in docs/ref
 const reference = "../../docs/reference/cli.md"
 
 // flagTable matches a table in the reference. Its groups are the command and the rows.
-var flagTable = regexp.MustCompile(`(?s)<!-- flags of (skiff [a-z -]+) -->\n(.*?)<!-- end -->`)
+var flagTable = regexp.MustCompile(`(?s)<!-- flags of (skiff [a-z0-9 -]+) -->\n(.*?)<!-- end -->`)
 
 // TestReference checks that docs/reference/cli.md has a section for each command, and that its tables list
 // the current flags.

@@ -15,7 +15,7 @@ import (
 const flagDryRun = "dry-run"
 
 func migrateCommand() *cli.Command {
-	subcommands := []*cli.Command{migrateK3sCommand(), migrateStatusCommand(), migrateUndoCommand(), migrateFinishCommand(), takeImagesCommand()}
+	subcommands := []*cli.Command{migrateK3sCommand(), migrateStatusCommand(), migrateUndoCommand(), migrateFinishCommand(), migrateResumeCommand(), takeImagesCommand()}
 	return &cli.Command{
 		Name: "migrate", Usage: "move in from k3s, with a way back",
 		UsageText:   "skiff migrate COMMAND [flags]",
@@ -86,12 +86,12 @@ func migrateK3s(c *cli.Context) error {
 		return err
 	case c.Duration("timeout") <= 0:
 		return usagef("timeout: must be positive, such as 10m")
-	case isDetached(c):
-		return runMove(c, j)
 	case j != nil && j.Phase == move.Verifying && !c.Bool(flagDryRun):
-		return runDetached(c)
+		return followDetached(c, resumeArgs()...)
 	case j != nil:
 		return stateError(j)
+	case isDetached(c):
+		return runMove(c)
 	case move.Busy(move.Dir):
 		return move.ErrBusy
 	}
@@ -117,15 +117,8 @@ func migrateK3s(c *cli.Context) error {
 	return runDetached(c)
 }
 
-// runMove begins a move, or continues the one in a journal. It runs in the detached process.
-func runMove(c *cli.Context, j *move.Journal) error {
-	if j != nil {
-		box := newK3sBox(c, j)
-		if err := box.migration().Resume(c.Context); err != nil {
-			return err
-		}
-		return box.reportEnd(c.Context)
-	}
+// runMove runs in the detached process.
+func runMove(c *cli.Context) error {
 	box, err := lookAtK3s(c) // the question may have been open for long
 	if err != nil {
 		return err
@@ -142,6 +135,23 @@ func runMove(c *cli.Context, j *move.Journal) error {
 	}
 	return box.reportEnd(c.Context)
 }
+
+// migrateResumeCommand is the detached process that continues from the journal. It never begins a move.
+func migrateResumeCommand() *cli.Command {
+	return &cli.Command{Name: "resume", Hidden: true, Flags: []cli.Flag{detachedFlag()}, Action: func(c *cli.Context) error {
+		j, err := readJournal(c)
+		if err != nil || j == nil || !isDetached(c) {
+			return err
+		}
+		box := newK3sBox(c, j)
+		if err := box.migration().Resume(c.Context); err != nil {
+			return err
+		}
+		return box.reportEnd(c.Context)
+	}}
+}
+
+func resumeArgs() []string { return []string{"migrate", "resume"} }
 
 // checkNoMigration returns an error if a migration needs the installation in a data directory.
 func checkNoMigration(dir string) error {

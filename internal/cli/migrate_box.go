@@ -36,8 +36,8 @@ type k3sBox struct {
 	system  initsystem.System
 	show    *installProgress
 	k3sLook
-	// stopped is when the applications went down, zero if this process has not seen that.
-	stopped time.Time
+	// stopped is when the applications went down, and ready when they were back; zero if this process has not seen that.
+	stopped, ready time.Time
 }
 
 func newK3sBox(c *cli.Context, j *move.Journal) *k3sBox {

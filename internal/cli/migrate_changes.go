@@ -30,7 +30,9 @@ func (b *k3sBox) readSkiff(ctx context.Context) ([]objects.Object, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listing.Objects, nil
+	return slices.DeleteFunc(listing.Objects, func(o objects.Object) bool { // Skiff installs these itself, also after it is ready
+		return o.Is("customresourcedefinitions.apiextensions.k8s.io") && o.Meta().Annotations["skiff.io/digest"] != ""
+	}), nil
 }
 
 // recordObjects writes the digestsFile, once. Without it, an undo keeps the whole store.

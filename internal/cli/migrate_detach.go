@@ -89,7 +89,7 @@ func runDetached(c *cli.Context) error {
 	err := followDetached(c, args[1:]...)
 	if errors.Is(err, errKilled) && move.Exists(move.Dir) {
 		fmt.Fprintf(c.App.Writer, "  note: %v; continuing from its journal\n", err)
-		return followDetached(c, "migrate", "k3s")
+		return followDetached(c, resumeArgs()...)
 	}
 	return err
 }
@@ -140,7 +140,7 @@ func resumeMigration(c *cli.Context) (stopped bool, err error) {
 	if err != nil || j == nil || j.Phase == move.Moved || j.Phase == move.Finishing {
 		return false, err
 	}
-	cmd, log, err := detach("migrate", "k3s")
+	cmd, log, err := detach(resumeArgs()...)
 	if j.Phase.SkiffMayRun() {
 		if err == nil {
 			go cmd.Wait() //nolint:errcheck // it has its own log

@@ -165,7 +165,9 @@ func writeRemovals(ctx context.Context, w io.Writer, j *move.Journal) {
 	}
 	fmt.Fprintln(w, "  /etc/rancher/k3s: its configuration, and a kubeconfig that may still be in use")
 	for _, m := range j.Moves {
-		if m.Kind == move.Other {
+		if m.Kind == move.Aside && m.From == j.K3s.KubeletDir {
+			fmt.Fprintf(w, "  %s: the state of its kubelet's plugins\n", m.To)
+		} else if m.Kind == move.Other {
 			fmt.Fprintf(w, "  %s (%s), to which %s links\n", m.To, printable.Bytes(size(m.To)), m.From)
 		}
 	}

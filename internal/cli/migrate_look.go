@@ -95,7 +95,7 @@ func checkUninstalled(dir string) error {
 
 func journalFor(n *k3s.Node, dir string, timeout time.Duration) *move.Journal {
 	j := &move.Journal{Timeout: timeout, Node: n.Name, Role: datadir.Server, DataDir: dir, K3s: move.K3s{
-		Service: n.Service.Name, ServiceFile: n.Service.File, Enabled: n.Service.Enabled, Program: n.Program, DataDir: n.DataDir,
+		Service: n.Service.Name, ServiceFile: n.Service.File, Enabled: n.Service.Enabled, Program: n.Program, DataDir: n.DataDir, KubeletDir: n.KubeletDir(),
 		Guards: slices.Compact([]string{filepath.Join(n.ConfigFile()+".d", k3s.GuardFile), distribution.K3sGuard}),
 	}}
 	if n.Agent {

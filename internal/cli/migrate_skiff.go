@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -19,6 +21,7 @@ import (
 	"skiff/internal/migrate/move"
 	"skiff/internal/migrate/objects"
 	"skiff/internal/protocol/volumeapi"
+	"skiff/runtime/containerd"
 	"skiff/runtime/instance"
 )
 
@@ -68,6 +71,7 @@ func (b *k3sBox) StartSkiff(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("skiff is not ready in time; see its log: %s", b.system.Definition(service.record.Service()).ShowLog)
 	case state.Phase == runstate.Failed:
+		j.Unsaved = false // it has served nobody
 		return fmt.Errorf("skiff failed to start: %s", state.Error)
 	}
 	b.recordObjects(ctx)
@@ -88,11 +92,18 @@ func (b *k3sBox) Verify(ctx context.Context) error {
 
 // awaitApplications waits until look finds none that has failed. Those that are waiting may need another box.
 func (b *k3sBox) awaitApplications(ctx context.Context, look func() (failed, waiting []string, err error)) error {
-	const reminder = 30 * time.Second
+	// A container without a readiness probe is ready until it crashes.
+	const steady, reminder = 5 * time.Second, 30 * time.Second
 	for began, told := time.Now(), time.Now(); ; {
 		failed, waiting, err := look()
+		if err != nil || len(failed) > 0 {
+			b.ready = time.Time{}
+		} else if b.ready.IsZero() {
+			b.ready = time.Now()
+		}
 		switch {
-		case err == nil && len(failed) == 0:
+		case !b.ready.IsZero() && time.Since(b.ready) < steady:
+		case !b.ready.IsZero():
 			for _, line := range waiting {
 				b.show.Note(line)
 			}
@@ -175,6 +186,12 @@ func (b *k3sBox) removeState(ctx context.Context) error {
 		return err
 	}
 	defer lock.Close()
+	runtime := containerd.PurgeFor(j.DataDir) // what taking the images has left
+	runtime.CgroupParent, runtime.Keep = "", []string{runtime.Root}
+	if err := containerd.Purge(ctx, runtime); err != nil {
+		return err
+	}
+	_ = unix.Rmdir(filepath.Dir(runtime.Run)) // it stays if there are other instances
 	r := remover{dir: j.DataDir, marker: marker, unused: true}
 	return r.removeDataDir(ctx)
 }
@@ -210,7 +227,7 @@ func (b *k3sBox) reportEnd(ctx context.Context) error {
 	}
 	down := ""
 	if !b.stopped.IsZero() {
-		down = fmt.Sprintf(" The applications were down for at most %.0f s.", time.Since(b.stopped).Seconds())
+		down = fmt.Sprintf(" The applications were down for at most %.0f s.", b.ready.Sub(b.stopped).Seconds())
 	}
 	fmt.Fprintf(w, "\nThis box has moved to Skiff.%s\n", down)
 	fmt.Fprintln(w, "  skiff migrate finish   frees the space of k3s, once all is well")

@@ -41,7 +41,12 @@ type fakeBox struct {
 }
 
 func newFakeBox(t *testing.T) *fakeBox {
-	b := &fakeBox{T: t, root: resolved(t.TempDir()), at: func(string) error { return nil }, k3sEnabled: true, k3sRuns: true}
+	root, err := os.MkdirTemp("/dev/shm", "move") // on a disk, the syncs of all cases take many seconds
+	if err != nil {
+		root = t.TempDir()
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(root) })
+	b := &fakeBox{T: t, root: resolved(root), at: func(string) error { return nil }, k3sEnabled: true, k3sRuns: true}
 	for _, file := range []string{
 		shopAtK3s + "/orders", blogStays + "/posts", k3sDir + "/storage/orphan/photo", k3sDir + "/by-hand/notes",
 		k3sDir + "/server/db/snapshots/monday", k3sDir + "/server/manifests/app.yaml", k3sDir + "/agent/containerd/layer", k3sDir + "/data/abc/bin/k3s",
@@ -123,7 +128,8 @@ func (b *fakeBox) move() error {
 	b.must(err)
 	defer lock.Close()
 	b.j = &Journal{K3s: K3s{
-		Service: "k3s", ServiceFile: b.path("etc/k3s.service"), Enabled: true, Program: b.path("bin/k3s"), DataDir: b.path(k3sDir), Guards: []string{b.path(guardFile)},
+		Service: "k3s", ServiceFile: b.path("etc/k3s.service"), Enabled: true, Program: b.path("bin/k3s"), DataDir: b.path(k3sDir),
+		KubeletDir: b.path("var/lib/kubelet"), Guards: []string{b.path(guardFile)},
 	}}
 	b.must(b.j.Begin(b.path("migration")))
 	return b.migration().Run(b.Context())

@@ -23,29 +23,29 @@ type Removal struct {
 // configuration, and all that k3s has not made are not on it.
 func (j *Journal) Removals() []Removal {
 	k := j.K3s
-	var archives, pods, logs, program []string
+	var archives, emptyDirs, logs, program []string
 	for _, c := range j.Copies {
 		if within(c.From, filepath.Join(k.DataDir, "agent/images")) && exists(c.To) {
 			archives = append(archives, c.From)
 		}
 	}
+	kubelet := k.KubeletDir
 	for _, v := range j.Moves {
-		switch {
-		case v.Kind != Aside:
-		case filepath.Base(v.From) != "kubelet":
+		if v.Kind == Aside && v.From == k.KubeletDir {
+			kubelet = v.To
+		} else if v.Kind == Aside && filepath.Base(filepath.Dir(v.From)) == "log" {
 			logs = append(logs, v.To)
-		default: // drivers keep their own state there
-			for _, name := range []string{"pods", "plugins_registry", "device-plugins", "pod-resources", "cpu_manager_state", "memory_manager_state"} {
-				pods = append(pods, filepath.Join(v.To, name))
-			}
 		}
+	}
+	if resolved(kubelet) != resolved(filepath.Join(j.DataDir, "kubelet")) { // the usual path may lead to Skiff's
+		emptyDirs = []string{filepath.Join(kubelet, "pods")} // drivers keep their state beside it
 	}
 	if scripts := k.scripts(); len(scripts) > 0 { // otherwise, they may be a package's
 		program = append([]string{k.Program, k.ServiceFile, k.ServiceFile + ".env"}, scripts...)
 	}
 	all := []Removal{
 		{"images, and the files of its containers", append(archives, filepath.Join(k.DataDir, "agent/containerd"))},
-		{"emptyDir volumes", pods},
+		{"emptyDir volumes", emptyDirs},
 		{"logs of its pods", logs},
 		{"program, service and scripts", append([]string{filepath.Join(k.DataDir, "data")}, program...)},
 	}

@@ -73,6 +73,7 @@ type K3s struct {
 	Enabled     bool   `json:"enabled"`
 	Program     string `json:"program"`
 	DataDir     string `json:"dataDir"`
+	KubeletDir  string `json:"kubeletDir"`
 	// Guards are the files that keep it from starting.
 	Guards []string `json:"guards"`
 }
@@ -113,8 +114,8 @@ func (j *Journal) Begun(step string) bool { return slices.Contains(j.Steps, step
 // State says where the migration stands, and what to do.
 func (j *Journal) State() (what, do string) {
 	switch {
-	case Busy(j.dir):
-		return "the move from k3s is under way (" + string(j.Phase) + ")", "wait; `skiff migrate status` shows how far it has got"
+	case j.Phase != Moved && Busy(j.dir):
+		return "the move from k3s is not finished", "`skiff migrate status` shows how far it has got"
 	case j.Phase == Moved:
 		return "the move from k3s is not finished", "if all is well, free its space with `skiff migrate finish`; `skiff migrate undo` goes back"
 	case j.Phase == Finishing:

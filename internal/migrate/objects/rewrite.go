@@ -153,7 +153,7 @@ func (d *decider) checkPaths(e *entry, u *unstructured.Unstructured, spec ...str
 func (d *decider) checkPath(e *entry, path string) {
 	for _, dir := range []string{"/var/lib/rancher/k3s/", "/run/k3s/", "/var/run/k3s/", "/etc/rancher/"} {
 		if strings.HasPrefix(path+"/", dir) {
-			d.warn(e.Ref, "it uses %s, which belongs to k3s: Skiff has nothing there, and k3s-uninstall.sh deletes it", path)
+			d.warn(e.Ref, "it uses %s, which is in a directory of k3s: Skiff does not maintain it, and k3s-uninstall.sh removes that path", path)
 		}
 	}
 }
