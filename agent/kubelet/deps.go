@@ -95,6 +95,8 @@ type Deps struct {
 	OnReady func()
 	// Resumed is pod.Config.Resumed.
 	Resumed func(types.UID, []corev1.PodIP)
+	// EmbeddedRuntime is pod.Config.EmbeddedRuntime.
+	EmbeddedRuntime bool
 	// ConnectLAN is pod.Config.ConnectLAN.
 	ConnectLAN pod.ConnectLAN
 	// Reconnect is called if the API server did not respond to a lease renewal in time, because a

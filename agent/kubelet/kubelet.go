@@ -287,7 +287,8 @@ func (k *Kubelet) makeManagers() {
 		AllowedUnsafeSysctls: k.cfg.Options.AllowedUnsafeSysctls, ReservedPorts: k.cfg.ReservedPorts,
 		Features: k.runtime.features, NetworkReady: k.runtime.networkReady, Started: k.rotator.Started, SandboxDir: k.deps.SandboxDir, Log: k.log,
 		Claims: k.claims, CanStart: canStart, Resumed: k.deps.Resumed, WasFrozen: k.dataMover.WasFrozen, ConnectLAN: k.deps.ConnectLAN,
-		EventsEnded: k.runtime.check, Tracer: k.cfg.Traces.Tracer("kubelet", k.cfg.NodeName),
+		EmbeddedRuntime: k.deps.EmbeddedRuntime,
+		EventsEnded:     k.runtime.check, Tracer: k.cfg.Traces.Tracer("kubelet", k.cfg.NodeName),
 		Fenced:   func(uid types.UID) error { return k.fence.Check(uid, "") },
 		Pressure: func(p *corev1.Pod) string { return k.eviction.Admit(p) },
 	}))

@@ -217,7 +217,7 @@ func (n *Node) newKubelet(rt *Runtime, imagesChanged <-chan struct{}, onReady fu
 		deps.ImagesChanged, deps.ImportedImages = imagesChanged, imported
 		deps.SharedImages = rt.daemon.SharedImages()
 		deps.SandboxDir = containerd.LayoutFor(n.cfg.DataDir).SandboxDir
-		deps.SandboxImage = rt.daemon.SandboxImage()
+		deps.SandboxImage, deps.EmbeddedRuntime = rt.daemon.SandboxImage(), true
 	}
 	deps.OnPodCIDRs = n.network.setBlocks
 	if n.cfg.OtherPodNetwork {

@@ -21,7 +21,7 @@ func (z *zone) service(name string, labels []string, qtype uint16) answer {
 		return answer{exists: z.source.NamespaceExists(namespace)}
 	}
 	svc := z.source.Service(namespace, labels[n-2])
-	if svc == nil {
+	if svc == nil || n > 4 {
 		return answer{}
 	}
 	if svc.Spec.Type == corev1.ServiceTypeExternalName {

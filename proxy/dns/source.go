@@ -17,6 +17,8 @@ import (
 type Source interface {
 	// Service returns a service, nil if it does not exist.
 	Service(namespace, name string) *corev1.Service
+	// Aliased returns the services that a namespace knows by a name which is not that of one of its own.
+	Aliased(namespace, name string) []*corev1.Service
 	// Slices returns the service's endpoint slices.
 	Slices(namespace, name string) []*discoveryv1.EndpointSlice
 	// NamespaceExists reports whether a namespace exists.
@@ -34,6 +36,8 @@ type Source interface {
 const (
 	byAddress = "dns-address"
 	byService = "dns-service"
+	byAlias   = "dns-alias"
+	byNetwork = "dns-network"
 )
 
 // informerSource is a Source that reads from the process's shared informers.
@@ -47,11 +51,14 @@ func NewSource(factory informers.Factory) (Source, error) {
 	services := factory.Services().Informer()
 	slices := factory.EndpointSlices().Informer()
 	namespaces := factory.Namespaces().Informer()
-	if err := services.AddIndexers(cache.Indexers{byAddress: serviceAddresses}); err != nil {
+	if err := services.AddIndexers(cache.Indexers{byAddress: serviceAddresses, byAlias: aliasesOf}); err != nil {
 		return nil, fmt.Errorf("index services for DNS: %w", err)
 	}
 	if err := slices.AddIndexers(cache.Indexers{byAddress: sliceAddresses, byService: sliceService}); err != nil {
 		return nil, fmt.Errorf("index endpoint slices for DNS: %w", err)
+	}
+	if err := namespaces.AddIndexers(cache.Indexers{byNetwork: networksOf}); err != nil {
+		return nil, fmt.Errorf("index namespaces for DNS: %w", err)
 	}
 	nodes := factory.Nodes().Informer()
 	if err := nodes.AddIndexers(cache.Indexers{byAddress: func(o any) ([]string, error) { return texts.Of(nodeAddresses(o)), nil }}); err != nil {

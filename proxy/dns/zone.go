@@ -24,7 +24,7 @@ const ttl = 5
 //	dns-version.ZONE                          TXT
 //	addresses of services and endpoints       PTR
 //
-// It also contains ns.dns.ZONE, the name of the zone's server.
+// It also contains ns.dns.ZONE, the name of the zone's server, and the further names of services in package containeroptions.
 type zone struct {
 	// origin is the zone's name in lower case, with a trailing dot.
 	origin string
@@ -51,8 +51,11 @@ func (z *zone) resolve(name string, qtype uint16) answer {
 	labels := dns.SplitDomainName(strings.TrimSuffix(name, "."+z.origin))
 	last := len(labels) - 1
 	switch {
-	case labels[last] == "svc" && last <= 4:
-		return z.service(name, labels[:last], qtype)
+	case labels[last] == "svc":
+		if a := z.service(name, labels[:last], qtype); a.exists || last < 2 {
+			return a
+		}
+		return z.alias(name, labels[:last], qtype)
 	case labels[last] == "pod" && last <= 2:
 		return z.pod(name, labels[:last], qtype)
 	case labels[last] == "dns-version" && last == 0:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +15,8 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
+
+	"skiff/internal/protocol/containeroptions"
 )
 
 const (
@@ -32,7 +35,7 @@ func (r *runtimeService) ExecSync(ctx context.Context, req *runtimeapi.ExecSyncR
 	r.d.cfg.trimRuncLog(req.ContainerId)
 	var stdout, stderr limitedBuffer
 	code, err := r.d.exec(namespaces.WithNamespace(ctx, namespace), req, &stdout, &stderr)
-	if err != nil {
+	if err != nil && !errors.Is(err, errNoHealthCheck) {
 		return nil, errgrpc.ToGRPC(fmt.Errorf("failed to exec in container: %w", err))
 	}
 	return &runtimeapi.ExecSyncResponse{Stdout: stdout.bytes(), Stderr: stderr.bytes(), ExitCode: int32(code)}, nil
@@ -97,6 +100,11 @@ func (d *Daemon) prepareExec(ctx context.Context, req *runtimeapi.ExecSyncReques
 		return nil, err
 	}
 	spec.Process.Terminal, spec.Process.Args = false, req.Cmd
+	if slices.Equal(req.Cmd, []string{containeroptions.ImageHealthCheck}) {
+		if spec.Process.Args, err = healthCheckOf(ctx, container); err != nil {
+			return nil, err
+		}
+	}
 	pipes := d.cfg.execPipes(req.ContainerId)
 	return task.Exec(ctx, rand.Text(), spec.Process, cio.NewCreator(cio.WithStreams(nil, stdout, stderr), cio.WithFIFODir(pipes)))
 }

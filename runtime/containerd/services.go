@@ -101,6 +101,9 @@ func (r *runtimeService) CreateContainer(ctx context.Context, req *runtimeapi.Cr
 		// After an error, the container stays created, as after a start that was interrupted.
 		err = errgrpc.ToGRPC(r.d.locateCDIFiles(namespaces.WithNamespace(ctx, namespace), resp.ContainerId))
 	}
+	if err == nil {
+		err = errgrpc.ToGRPC(r.d.applyOptions(namespaces.WithNamespace(ctx, namespace), resp.ContainerId, req.Config))
+	}
 	return resp, err
 }
 

@@ -37,6 +37,7 @@ import (
 	"skiff/server/controllers/csrsigning"
 	"skiff/server/controllers/daemonset"
 	"skiff/server/controllers/definitions"
+	"skiff/server/controllers/dependencies"
 	"skiff/server/controllers/deployment"
 	"skiff/server/controllers/disruption"
 	"skiff/server/controllers/dnsnames"
@@ -217,6 +218,7 @@ var table = []struct {
 	{identity.Account("job-controller"), func(b *builder) { b.try(job.New(b.Client, b.Informers, b.events("job-controller"), b.Clock)) }},
 	{identity.Account("cronjob-controller"), func(b *builder) { b.add(cronjob.New(b.Client, b.Informers, b.events("cronjob-controller"), b.Clock)) }},
 	{identity.Account("ttl-after-finished-controller"), func(b *builder) { b.add(ttlafterfinished.New(b.Client, b.Informers, b.Clock)) }},
+	{identity.Account("skiff-dependency-controller"), func(b *builder) { b.try(dependencies.New(b.Client, b.Informers)) }},
 	{identity.Account("horizontal-pod-autoscaler"), (*builder).autoscaler},
 	{identity.Account("disruption-controller"), func(b *builder) { b.add(disruption.New(b.Client, b.Informers, b.events("controllermanager"), b.Clock)) }},
 

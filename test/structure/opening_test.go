@@ -18,7 +18,7 @@ var nodeCode = []string{"agent/kubelet", "runtime/containerd", "internal/files/c
 var openers = map[string]string{
 	"the kernel makes the file": `
 		cgroup.New cgroup.inheritCpuset cgroup.enableControllers cgroup.killAll cgroup.leaveRoot cgroup.Cpuset cgroup.write cgroup.read cgroup.ReadFile cgroup.OOMKills cgroup.WatchStalls
-		containerd.processesIn containerd.findProcesses containerd.hasVariable containerd.statFields
+		containerd.processesIn containerd.findProcesses containerd.hasVariable containerd.statFields containerd.highestLimit
 		initiator.openKernel initiator.attribute initiator.addDisk initiator.removeDisk kubelet.readMeminfo
 		pod.checkAppArmor pod.addProcess pod.mountsOf stats.diskCounters stats.processorTime topology.read volume.MountsID
 		tasks.hasProcess tasks.enterNetwork tasks.writeSysctl`,

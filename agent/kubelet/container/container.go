@@ -57,6 +57,8 @@ type Request struct {
 	// volumes, by volume name.
 	Image  *runtimeapi.Image
 	Images map[string]*runtimeapi.Image
+	// ImageVolumes are the paths of the VOLUMEs of Image, if the container's options ask for them.
+	ImageVolumes []string
 	// TargetID is the ID of the container whose process namespace an ephemeral container joins.
 	TargetID string
 	// RuntimeHandler is the pod's runtime handler, and Features are its features.
@@ -72,6 +74,10 @@ type Request struct {
 
 // ContainerConfig returns a container's configuration.
 func (n *Node) ContainerConfig(ctx context.Context, r Request) (*runtimeapi.ContainerConfig, error) {
+	r, options, err := withOptions(r)
+	if err != nil {
+		return nil, err
+	}
 	pod, c := r.Pod, r.Container
 	uid, username := imageUser(r.Image)
 	if err := checkNonRoot(pod, c, uid, username); err != nil {
@@ -133,7 +139,10 @@ func (n *Node) ContainerConfig(ctx context.Context, r Request) (*runtimeapi.Cont
 	set := n.cpuset(pod, c)
 	cfg.Linux.Resources.CpusetCpus, cfg.Linux.Resources.CpusetMems = set.CPUs, set.Mems
 	if c.Lifecycle != nil && c.Lifecycle.StopSignal != nil {
-		cfg.StopSignal = runtimeapi.Signal(runtimeapi.Signal_value[string(*c.Lifecycle.StopSignal)])
+		cfg.StopSignal = stopSignal(string(*c.Lifecycle.StopSignal))
+	}
+	if err := applyOptions(r, options, cfg); err != nil {
+		return nil, err
 	}
 	// The runtime does not create the container's log directory.
 	if err := os.MkdirAll(filepath.Join(n.PodLogDir(pod), c.Name), 0o755); err != nil {

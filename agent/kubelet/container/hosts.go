@@ -125,5 +125,6 @@ func (n *Node) hostsFile(pod *corev1.Pod, podIPs []string) ([]byte, error) {
 			fmt.Fprintf(&b, "%s\t%s\n", alias.IP, strings.Join(alias.Hostnames, "\t"))
 		}
 	}
+	b.WriteString(n.optionalHosts(pod))
 	return b.Bytes(), nil
 }

@@ -8,6 +8,8 @@ import (
 	"k8s.io/component-helpers/node/util/sysctl"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 	"k8s.io/utils/ptr"
+
+	"skiff/internal/kube/podoptions"
 )
 
 // SandboxConfig returns the configuration of a pod's sandbox. features are those of the pod's
@@ -72,6 +74,9 @@ func (n *Node) sandboxLinux(pod *corev1.Pod) *runtimeapi.LinuxPodSandboxConfig {
 		l.SecurityContext.RunAsUser = int64Value(sc.RunAsUser)
 		l.SecurityContext.RunAsGroup = int64Value(sc.RunAsGroup)
 		l.SecurityContext.SelinuxOptions = selinux(sc.SELinuxOptions)
+	}
+	for _, o := range podoptions.All(pod) {
+		maps.Copy(l.Sysctls, o.Sysctls)
 	}
 	l.SecurityContext.SupplementalGroups, l.SecurityContext.SupplementalGroupsPolicy = groups(pod)
 	return l

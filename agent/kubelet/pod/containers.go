@@ -53,7 +53,7 @@ type round struct {
 func (w *worker) startFirst(names []string, sandbox string) bool {
 	w.round = round{}
 	for i, name := range names {
-		if c := w.spec(name); c != nil && w.kills[name] == nil && w.retryDue(opStart+name) && !w.inCrashLoopBackOff(c) {
+		if c := w.spec(name); c != nil && w.kills[name] == nil && !w.isHeld(c, sandbox) && w.retryDue(opStart+name) && !w.inCrashLoopBackOff(c) {
 			w.round = round{sandbox, slices.DeleteFunc(names[i+1:], func(name string) bool { return w.runtime.latestIn(sandbox, name) != nil })}
 			w.beginStart(c, sandbox)
 			return true

@@ -67,6 +67,8 @@ type Config struct {
 	NetworkReady func() error
 	// ConnectLAN, if not nil, is called for pods that ask for an address in the LAN.
 	ConnectLAN ConnectLAN
+	// EmbeddedRuntime is true for the runtime that applies containeroptions.Runtime.
+	EmbeddedRuntime bool
 	// EventsEnded, if not nil, is called when the runtime may have gone away.
 	EventsEnded func(context.Context)
 	// SandboxDir, if not nil, returns the directory of the files that the runtime creates for a sandbox

@@ -142,14 +142,19 @@ func (m *Manager) startContainer(ctx, patience context.Context, w *worker, r sta
 	if err != nil {
 		return m.failedStart(ctx, r, reasonConfigError, err)
 	}
+	imageVolumes, err := m.imageVolumes(ctx, r, img)
+	if err != nil {
+		return m.failedStart(ctx, r, reasonConfigError, err)
+	}
 	cfg, err := m.cfg.Node.ContainerConfig(ctx, container.Request{
-		Pod: r.pod, Container: r.container, Restarts: r.restarts, PodIPs: r.ips, Image: img, Images: volumes,
+		Pod: r.pod, Container: r.container, Restarts: r.restarts, PodIPs: r.ips, Image: img, Images: volumes, ImageVolumes: imageVolumes,
 		TargetID: r.target, RuntimeHandler: h.name, Features: h.features, Volumes: m.cfg.Volumes, Devices: devices,
 		ClaimedDevices: m.cfg.Claims.CDIDevices(r.pod.UID, r.container.Name),
 	})
 	if err != nil {
 		return m.failedStart(ctx, r, reasonConfigError, err)
 	}
+	m.warnOfIgnoredOptions(r, cfg)
 	done, err := m.starts.wait(ctx, r.place)
 	if err != nil {
 		return m.failedStart(ctx, r, reasonCreateError, err)

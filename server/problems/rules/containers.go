@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/kube/nodeutil"
+	"skiff/internal/kube/podoptions"
 	"skiff/internal/kube/volumes"
 	"skiff/internal/kube/workload"
 	"skiff/internal/protocol/health"
@@ -20,6 +21,8 @@ import (
 const (
 	// recovery is how long a container has to run after a crash until its problem is over.
 	recovery = time.Minute
+	// startOfDependencies is how long a container may wait for others.
+	startOfDependencies = 5 * time.Minute
 	// stable is the time after which the kubelet forgets earlier crashes.
 	stable = 10 * time.Minute
 )
@@ -41,7 +44,14 @@ var missingConfig = pattern(`^((?:secret|configmap) "[\w.-]+" not found|couldn't
 
 func checkContainer(c *Cluster, p *pod, s *corev1.ContainerStatus) (health.Problem, bool) {
 	waiting, last := ptr.Deref(s.State.Waiting, corev1.ContainerStateWaiting{}), cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
+	if end := s.State.Terminated; end != nil && end.Reason != nodeutil.ReasonNodeShutdown && podoptions.StaysEnded(podoptions.Of(p.Pod, s.Name), end.ExitCode, int(s.RestartCount)) {
+		return endedProblem(p, s.Name, end.ExitCode), true
+	}
 	switch waiting.Reason {
+	case podoptions.ReasonWaiting:
+		advice := "find out why that does not happen: skiff kubectl get pods,jobs -n " + p.Namespace
+		return warning.Problem("WaitingForDependency", ": container "+s.Name+" "+cmp.Or(firstMatch(awaited, waiting.Message), "waits for another one"), advice),
+			c.olderThan(startOfDependencies, p.condition(corev1.PodReady).LastTransitionTime)
 	case "", "ContainerCreating", "PodInitializing", "RestartingAllContainers", "ContainerStatusUnknown", nodeutil.ReasonNodeShutdown:
 		// Between two crashes, a container runs for a while.
 		if !workload.Crashed(last) && !p.endsInVain(s.Name, last) || c.olderThan(recovery, last.FinishedAt) ||
@@ -55,6 +65,16 @@ func checkContainer(c *Cluster, p *pod, s *corev1.ContainerStatus) (health.Probl
 		return startProblem(p, asName(s.Name), waiting.Message), true
 	}
 	return crashProblem(c, p, p.container(s.Name), ptr.Deref(last, corev1.ContainerStateTerminated{}))
+}
+
+var awaited = pattern(`^(waits until [a-z0-9 -]{1,100})$`)
+
+func endedProblem(p *pod, container string, code int32) health.Problem {
+	text := fmt.Sprintf(": container %s has ended with code %d, and its restart policy leaves it so", container, code)
+	if code == 0 {
+		return warning.Problem("ContainerEnded", text, `in its Compose file, set restart to always, or to "no" if it is meant to end`)
+	}
+	return critical.Problem("ContainerEnded", text, fmt.Sprintf("see skiff kubectl logs -n %s %s -c %s; deleting the pod starts it again", p.Namespace, p.Name, container))
 }
 
 // endsInVain reports whether a container has completed although it is meant to keep running.

@@ -9,6 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"skiff/internal/kube/podoptions"
+	"skiff/internal/protocol/containeroptions"
 	"skiff/internal/protocol/podlan"
 	"skiff/server/api/weight"
 )
@@ -56,6 +58,13 @@ func validatePodAnnotations(annotations map[string]string, spec *corev1.PodSpec,
 			errs = append(errs, field.Forbidden(fld.Key(podlan.Annotation), "may not be set if spec.hostNetwork is true"))
 		}
 	}
+	for key := range sorted(annotations) {
+		if name, ok := strings.CutPrefix(key, containeroptions.Prefix); ok {
+			if _, err := podoptions.Check(annotations, spec, name); err != nil {
+				errs = append(errs, field.Invalid(fld.Key(key), field.OmitValueType{}, err.Error()))
+			}
+		}
+	}
 	errs = append(errs, validateSeccompAnnotations(annotations, fld)...)
 	return append(errs, validateAppArmorAnnotations(annotations, spec, fld)...)
 }
@@ -79,6 +88,9 @@ func validateAnnotationUpdates(pod, old *corev1.Pod, fld *field.Path, opts Optio
 		if now, ok := pod.Annotations[key]; ok && now == value {
 			continue
 		}
+		if strings.HasPrefix(key, containeroptions.Prefix) {
+			errs = append(errs, field.Forbidden(fld.Key(key), "may not be changed or removed; create the pod again"))
+		}
 		if strings.HasPrefix(key, appArmorContainerKey) {
 			errs = append(errs, field.Forbidden(fld.Key(key), "may not remove or update AppArmor annotations"))
 		}
@@ -89,6 +101,9 @@ func validateAnnotationUpdates(pod, old *corev1.Pod, fld *field.Path, opts Optio
 	for key := range sorted(pod.Annotations) {
 		if _, ok := old.Annotations[key]; ok {
 			continue
+		}
+		if strings.HasPrefix(key, containeroptions.Prefix) {
+			errs = append(errs, field.Forbidden(fld.Key(key), "may not be added; create the pod again"))
 		}
 		if strings.HasPrefix(key, appArmorContainerKey) {
 			errs = append(errs, field.Forbidden(fld.Key(key), "may not add AppArmor annotations"))
