@@ -167,10 +167,13 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 		Store: cp.state.Store, Self: cp.cfg.NodeName, Removed: cp.serverRemoved, LeftBehind: cp.members.LeftBehind,
 		IsOtherBox: cp.members.IsOtherBox, RecordKey: cp.guard.NodeKeys.Record, Demoted: cp.members.Demoted,
 	}
-	moves := cp.guard.UnlessReplacing(&migration.Service{
+	moves := &migration.Service{
 		Client: cp.admin, Nodes: cp.informers.Nodes().Lister(), Pods: cp.informers.Pods().Lister(), PKI: cp.state.PKI, ServerTokens: servers,
 		URL: cp.state.Addresses.URL, IsServer: cp.state.Store.IsServer,
-	})
+	}
+	if !cp.cfg.Disabled.PodNetwork {
+		moves.PodCIDRs = cp.cfg.ClusterCIDRs
+	}
 	settings := config.Settings{Flags: cp.cfg.Flags}
 	for _, plugin := range chain {
 		settings.Admission = append(settings.Admission, plugin.Name())
@@ -189,8 +192,8 @@ func (cp *controlPlane) paths(published *token.Discovery, agents authenticator.T
 
 		join.ServersPath:      cp.guard.UnlessReplacing(join.ServerJoinHandler(join.ServerJoinConfig{Tokens: servers, Agents: agents, Common: cp.common, Admit: admit.Admit})),
 		join.ServerTokensPath: servers.Admin(authority.Hash),
-		handover.BoxPath:      moves,
-		handover.AdminPath:    moves,
+		handover.BoxPath:      cp.guard.UnlessReplacing(moves),
+		handover.AdminPath:    cp.guard.UnlessReplacing(moves),
 		tunnelproto.Path:      cp.tunnels,
 		networkpolicy.Path:    cp.policyFeed,
 		imageshare.Path:       relay,

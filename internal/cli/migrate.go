@@ -27,10 +27,12 @@ func migrateK3sCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "k3s",
 		Usage:     "take over from the k3s on this box, with its applications and volumes",
-		UsageText: "skiff migrate k3s [--dry-run] [--details] [--yes]",
+		UsageText: "skiff migrate k3s [--dry-run] [--details] [--yes]\nskiff migrate k3s --server URL --token TOKEN",
 		Description: `This first reports what comes along and what does not, and asks. Then it stops k3s and its containers,
 and starts the applications in Skiff. If those that were ready are not ready in time, k3s runs again.
 The move goes on if the connection to the box is lost.
+
+With several boxes, begin on a server. It prints a line for each of the others.
 
 k3s stays on the box until ` + "`skiff migrate finish`; `skiff migrate undo`" + ` goes back to it.
 Settings in /etc/skiff/config.yaml win over those of k3s.`,
@@ -39,6 +41,8 @@ Settings in /etc/skiff/config.yaml win over those of k3s.`,
 			&cli.BoolFlag{Name: "details", Usage: "list everything in the report", DisableDefaultText: true},
 			yesFlag(),
 			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, Usage: "how long the applications may take to get ready"},
+			&cli.StringFlag{Name: "server", Usage: "on a further box: `URL` of a server that has moved"},
+			&cli.StringFlag{Name: "token", EnvVars: []string{"SKIFF_TOKEN"}, Usage: "on a further box: the `TOKEN` in its line"},
 			dataDirFlag(), hidden(configFlag()), detachedFlag(),
 		},
 		Action: migrateK3s,
@@ -86,7 +90,7 @@ func migrateK3s(c *cli.Context) error {
 		return err
 	case c.Duration("timeout") <= 0:
 		return usagef("timeout: must be positive, such as 10m")
-	case j != nil && j.Phase == move.Verifying && !c.Bool(flagDryRun):
+	case j != nil && (j.Phase == move.Verifying || j.Unannounced()) && !c.Bool(flagDryRun):
 		return followDetached(c, resumeArgs()...)
 	case j != nil:
 		return stateError(j)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"time"
@@ -38,6 +39,9 @@ type k3sBox struct {
 	k3sLook
 	// stopped is when the applications went down, and ready when they were back; zero if this process has not seen that.
 	stopped, ready time.Time
+	// joinToken is that of a further box, and containerd is set if this process runs that of k3s.
+	joinToken  string
+	containerd *exec.Cmd
 }
 
 func newK3sBox(c *cli.Context, j *move.Journal) *k3sBox {
@@ -72,6 +76,11 @@ func (b *k3sBox) Install(ctx context.Context) error {
 	executable, err := verifiedExecutable()
 	if err != nil {
 		return err
+	}
+	if j.Line != nil {
+		if err := b.begin(ctx); err != nil {
+			return err
+		}
 	}
 	settings, err := b.serviceSettings()
 	if err != nil {
@@ -182,6 +191,7 @@ func (b *k3sBox) Read(ctx context.Context) error {
 }
 
 func (b *k3sBox) ContinueK3s(context.Context) error {
+	b.endContainerd()
 	pid, err := b.k3sPID()
 	if err != nil {
 		return err
@@ -234,10 +244,15 @@ func (b *k3sBox) StopK3s(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	b.endContainerd()
 	// A k3s that went on to stop in order would first start the containers again. Its datastore is safe from a crash.
 	if err := halt.Kill(ctx, pid, ownSocket, kubeletDir); err != nil {
 		return err
 	}
+	return b.stopK3sService(ctx)
+}
+
+func (b *k3sBox) stopK3sService(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	if err := b.system.Stop(ctx, b.k3sService()); err != nil {
@@ -259,7 +274,9 @@ func (b *k3sBox) Clear(ctx context.Context) error {
 	left := b.node.Leftovers()
 	bundled, _ := filepath.Glob(filepath.Join(b.node.DataDir, "data/*/bin/aux")) // cannot fail
 	network := halt.Network{Links: left.Links, ToolDirs: append([]string{"/usr/sbin", "/sbin", "/usr/bin"}, bundled...)}
-	if b.hasFlannel() {
+	if b.journal.Line != nil { // an agent has no such settings
+		network.PodCIDRs = b.described.PodCIDRs
+	} else if b.hasFlannel() {
 		network.PodCIDRs = b.parsed.box.Ranges["cluster-cidr"]
 	}
 	return errors.Join(halt.Unmount(left.MountPrefixes...), halt.ClearNetwork(ctx, network))

@@ -17,6 +17,7 @@ import (
 	"skiff/internal/migrate/k3s"
 	"skiff/runtime/instance"
 	"skiff/server"
+	"skiff/server/config"
 )
 
 // parsedSettings is what a service would make of its configuration. server is zero for an agent.
@@ -82,6 +83,7 @@ func (b *k3sBox) newSettings(text []byte) (map[string]any, error) {
 	if b.journal.DataDir != instance.DefaultDataDir || users[flagDataDir] != nil {
 		values[flagDataDir] = b.journal.DataDir
 	}
+	b.addLine(values)
 	return values, nil
 }
 
@@ -90,6 +92,9 @@ func (b *k3sBox) serviceSettings() (settings []install.Setting, err error) {
 	values, err := b.newSettings(b.settings.ConfigYAML())
 	if err != nil {
 		return nil, err
+	}
+	if b.journal.Line != nil && b.journal.Role == datadir.Server { // the cluster's also reflect its objects, and what the user has chosen
+		maps.DeleteFunc(values, func(key string, _ any) bool { return slices.Contains(config.SharedKeys(), key) })
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		s := install.Setting{Key: key}

@@ -137,7 +137,7 @@ func resumeMigration(c *cli.Context) (stopped bool, err error) {
 		return false, nil
 	}
 	j, err := move.Read(move.Dir)
-	if err != nil || j == nil || j.Phase == move.Moved || j.Phase == move.Finishing {
+	if err != nil || j == nil || j.Phase == move.Moved && !j.Unannounced() || j.Phase == move.Finishing {
 		return false, err
 	}
 	cmd, log, err := detach(resumeArgs()...)

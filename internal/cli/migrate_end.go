@@ -53,8 +53,13 @@ func migrateUndoCommand() *cli.Command {
 		Usage:     "go back to k3s",
 		UsageText: "skiff migrate undo [--yes]",
 		Description: `This stops Skiff and its containers, gives the volumes back with all that was written to them, and starts
-k3s. k3s has its objects as they were before the move; those that have changed since are listed, and saved as YAML.`,
-		Flags:  []cli.Flag{yesFlag(), detachedFlag()},
+k3s. k3s has its objects as they were before the move; those that have changed since are listed, and saved as YAML.
+
+With several boxes, the one that moved first goes back last.`,
+		Flags: []cli.Flag{
+			yesFlag(), detachedFlag(),
+			&cli.BoolFlag{Name: "force", Usage: "with several boxes: do not ask the cluster; applications run twice unless Skiff is stopped on all others", DisableDefaultText: true},
+		},
 		Action: undoMigration,
 	}
 }
@@ -70,6 +75,9 @@ func undoMigration(c *cli.Context) error {
 		return stateError(j)
 	case isDetached(c):
 		box := newK3sBox(c, j)
+		if err := box.prepareUndo(c.Context, c.Bool("force")); err != nil {
+			return err
+		}
 		if err := box.migration().Undo(c.Context); err != nil {
 			return err
 		}
@@ -80,6 +88,11 @@ func undoMigration(c *cli.Context) error {
 	for _, path := range []string{j.K3s.Program, j.K3s.ServiceFile, filepath.Join(j.K3s.DataDir, "agent")} {
 		if _, err := os.Stat(path); err != nil {
 			return fmt.Errorf("there is no way back, because %s is gone: put it back, or end the move with `skiff migrate finish`; nothing was changed", path)
+		}
+	}
+	if !c.Bool("force") && !c.Bool("yes") { // before the question
+		if err := newK3sBox(c, j).checkLast(c.Context); err != nil {
+			return err
 		}
 	}
 	if j.Phase.SkiffMayRun() {
@@ -98,7 +111,10 @@ func migrateFinishCommand() *cli.Command {
 		UsageText: "skiff migrate finish [--dry-run] [--yes]",
 		Description: `This deletes the program, images, logs and emptyDir volumes of k3s. Its datastore, snapshots and
 configuration stay, and so does all other data.`,
-		Flags:  []cli.Flag{&cli.BoolFlag{Name: flagDryRun, Usage: "only print what would be deleted", DisableDefaultText: true}, yesFlag()},
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: flagDryRun, Usage: "only print what would be deleted", DisableDefaultText: true}, yesFlag(),
+			&cli.BoolFlag{Name: "force", Usage: "with several boxes: do not ask the cluster whether all have moved", DisableDefaultText: true},
+		},
 		Action: finishMigration,
 	}
 }
@@ -122,6 +138,11 @@ func finishMigration(c *cli.Context) error {
 	}
 	if err := agree(c); err != nil {
 		return err
+	}
+	if !c.Bool("force") {
+		if err := newK3sBox(c, j).finishAmongBoxes(c.Context); err != nil {
+			return err
+		}
 	}
 	if err := j.Finish(service.record.Program); err != nil {
 		return fmt.Errorf("%w; correct that, and run `skiff migrate finish` again", err)
@@ -154,6 +175,9 @@ func writeRemovals(ctx context.Context, w io.Writer, j *move.Journal) {
 			bytes += usage.Bytes
 		}
 		return bytes
+	}
+	if j.OtherBoxes {
+		fmt.Fprintln(w, "After this, none of the cluster's boxes can go back to k3s.")
 	}
 	fmt.Fprintln(w, "This ends the way back to k3s, and deletes its")
 	for _, r := range j.Removals() {

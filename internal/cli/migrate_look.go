@@ -32,6 +32,7 @@ import (
 	"skiff/internal/migrate/move"
 	"skiff/internal/migrate/objects"
 	"skiff/internal/printable"
+	"skiff/internal/protocol/handover"
 	"skiff/internal/protocol/volumeapi"
 	"skiff/runtime/cri/remote"
 )
@@ -48,6 +49,8 @@ type k3sLook struct {
 	unread    []objects.Note
 	others    []boxes.Box
 	placement *move.Placement
+	// described is what the cluster says about a further box.
+	described handover.Response
 	// images says what becomes of them, and imageSpace how many bytes they need.
 	images     []k3s.Line
 	imageSpace int64
@@ -60,6 +63,10 @@ type k3sLook struct {
 
 // lookAtK3s finds out what a move would do. It changes nothing.
 func lookAtK3s(c *cli.Context) (*k3sBox, error) {
+	line, err := lineOf(c)
+	if err != nil {
+		return nil, err
+	}
 	dir, err := peekDataDir(c)
 	if err != nil {
 		return nil, err
@@ -72,8 +79,12 @@ func lookAtK3s(c *cli.Context) (*k3sBox, error) {
 		return nil, err
 	}
 	b := newK3sBox(c, journalFor(n, dir, c.Duration("timeout")))
-	b.node = n
-	for _, look := range []func(context.Context) error{b.checkK3s, b.checkFrozen, b.readCluster, b.convertSettings, b.lookAtRuntime, b.checkBox} {
+	b.node, b.journal.Line = n, line
+	looks := []func(context.Context) error{b.checkK3s, b.checkFrozen, b.readCluster}
+	if line != nil {
+		looks = []func(context.Context) error{b.checkK3s, b.readNode}
+	}
+	for _, look := range append(looks, b.convertSettings, b.lookAtRuntime, b.checkBox) {
 		if err := look(c.Context); err != nil {
 			return nil, err
 		}
@@ -104,15 +115,18 @@ func journalFor(n *k3s.Node, dir string, timeout time.Duration) *move.Journal {
 	return j
 }
 
+// ifBegun ends the advice for a k3s without an API.
+const ifBegun = "; if another server has moved already, `skiff status` there prints the line for this box"
+
 func (b *k3sBox) checkK3s(ctx context.Context) (err error) {
-	n := b.node
+	n, first := b.node, b.journal.Line == nil
 	switch {
 	case !strings.EqualFold(b.system.Name(), n.Service.Init):
 		return fmt.Errorf("k3s is a service of %s, but this box runs %s, so k3s could not be started again: use --from-kubeconfig on another box", n.Service.Init, b.system.Name())
-	case n.PID == 0:
-		return fmt.Errorf("k3s is not running, and its objects are read through its API: run `%s`, and try again when its pods are ready", startCommand(n))
-	case n.Agent:
+	case first && n.Agent:
 		return fmt.Errorf("this box is an agent of k3s: run `skiff migrate k3s` on a server first, which prints the line for this box")
+	case first && n.PID == 0:
+		return fmt.Errorf("k3s is not running, and its objects are read through its API: run `%s`, and try again when its pods are ready"+ifBegun, startCommand(n))
 	case halt.InPod(n.KubeletDir()):
 		return fmt.Errorf("this command runs in a pod of k3s, and would be stopped with it: log in to the box directly, or start it with systemd-run")
 	case n.Removes(b.journal.DataDir):
@@ -152,7 +166,7 @@ func (b *k3sBox) checkFrozen(ctx context.Context) error {
 		return err
 	}
 	if _, err := client.Discovery().RESTClient().Get().AbsPath("/readyz").DoRaw(ctx); err != nil {
-		return fmt.Errorf("k3s is running, but its API is not ready: wait until `k3s kubectl get nodes` works, and try again (%s)", strings.Join(strings.Fields(err.Error()), " "))
+		return fmt.Errorf("k3s is running, but its API is not ready: wait until `k3s kubectl get nodes` works, and try again"+ifBegun+" (%s)", strings.Join(strings.Fields(err.Error()), " "))
 	}
 	return freeze.Check(ctx, client, b.freezer())
 }
@@ -189,10 +203,11 @@ func (b *k3sBox) readCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if b.others, err = boxes.Hold(b.plan, listing, j.Node); err != nil {
+	j.HostPaths = hostPaths(b.plan, b.node.Removes)
+	if b.others, err = boxes.Hold(b.plan, listing, j.Node, j.HostPaths); err != nil {
 		return err
 	}
-	b.unread, j.OtherBoxes, j.Ready, j.HostPaths = listing.Unread, len(b.others) > 0, b.plan.Ready, hostPaths(b.plan, b.node.Removes)
+	b.unread, j.OtherBoxes, j.Ready = listing.Unread, len(b.others) > 0, b.plan.Ready
 	return b.place(layout, slices.DeleteFunc(slices.Clone(b.plan.Volumes), func(v objects.Volume) bool { return v.Node != j.Node && v.Node != "" }))
 }
 
@@ -245,6 +260,10 @@ func (b *k3sBox) withRuntime(use func(halt.Runtime) error) error {
 }
 
 func (b *k3sBox) lookAtRuntime(ctx context.Context) (err error) {
+	if b.journal.Line != nil && hasOwnImages(b.node) && !b.runtimeAnswers(ctx) {
+		b.images = []k3s.Line{{What: "images", Outcome: k3s.Kept, Text: "k3s is waiting for its servers, so they cannot be listed yet; the move starts its containerd to take them"}}
+		return nil
+	}
 	if b.images, b.imageSpace, err = lookAtK3sImages(ctx, b.node, b.journal.DataDir); err != nil {
 		return err
 	}

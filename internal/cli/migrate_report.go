@@ -80,7 +80,9 @@ func (b *k3sBox) report(ctx context.Context) (*moveReport, error) {
 		outlook: fmt.Sprintf("The applications stop, and start again in Skiff. If they are not ready after %s, k3s runs again.", b.journal.Timeout),
 	}
 	r.blocks.lines = b.blockers
-	if err := b.reportObjects(ctx, r); err != nil {
+	if b.journal.Line != nil {
+		b.reportNode(r)
+	} else if err := b.reportObjects(ctx, r); err != nil {
 		return nil, err
 	}
 	r.addSettings(b.settings)
@@ -95,6 +97,9 @@ func (b *k3sBox) report(ctx context.Context) (*moveReport, error) {
 	r.mind.lines = append(r.mind.lines, b.warnings...)
 	for _, other := range b.others {
 		r.later.addf("%s (%s)", other.Node, other.Role)
+	}
+	if len(b.others) > 0 {
+		r.outlook = "The applications on this box stop, and start again in Skiff. Those on the others keep running, but the two halves cannot reach each other\nand k3s accepts no changes, so move all boxes in one sitting."
 	}
 	return r, nil
 }

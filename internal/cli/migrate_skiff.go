@@ -74,11 +74,16 @@ func (b *k3sBox) StartSkiff(ctx context.Context) error {
 		j.Unsaved = false // it has served nobody
 		return fmt.Errorf("skiff failed to start: %s", state.Error)
 	}
-	b.recordObjects(ctx)
+	if j.Unsaved {
+		b.recordObjects(ctx)
+	}
 	return nil
 }
 
 func (b *k3sBox) Verify(ctx context.Context) error {
+	if b.journal.OtherBoxes {
+		return b.verifyAmongBoxes(ctx)
+	}
 	_, client, err := b.skiffAPI()
 	if err != nil {
 		return err
@@ -143,7 +148,16 @@ func (b *k3sBox) StopSkiff(ctx context.Context) error {
 	if err := errors.Join(datadir.CheckDisks(dir), err); err != nil {
 		return err
 	}
+	// A server leaves while it still votes. It may be joining only now, so look again once it has stopped.
+	if state, _ := runstate.Read(instance.Of(dir).RunDir()); state != nil && state.Running() && state.Phase == runstate.Ready {
+		if err := b.leaveServers(ctx, true); err != nil {
+			return err
+		}
+	}
 	if err := stopInstance(ctx, dir, true); err != nil {
+		return err
+	}
+	if err := b.leaveServers(ctx, false); err != nil {
 		return err
 	}
 	r := remover{dir: dir, marker: marker, removeService: removeNetwork(dir), keepState: true}
@@ -154,6 +168,7 @@ func (b *k3sBox) StopSkiff(ctx context.Context) error {
 // that it continues after a power cut.
 func (b *k3sBox) Uninstall(ctx context.Context) error {
 	dir := b.journal.DataDir
+	b.returned(ctx)
 	if err := errors.Join(b.removeState(ctx), atomicfile.Remove(digestsFile), syncDisks(existingParent(dir))); err != nil {
 		return err
 	}
@@ -218,6 +233,10 @@ func (b *k3sBox) setStateAside() error {
 // reportEnd says what a move or an undo has achieved.
 func (b *k3sBox) reportEnd(ctx context.Context) error {
 	w := b.c.App.Writer
+	if !move.Exists(move.Dir) && b.journal.Line != nil {
+		fmt.Fprintln(w, "\nk3s has the box again, and starts its pods when it has an API: at the latest after `skiff migrate undo` on the first box, which goes last.\nThe same line makes a new attempt.")
+		return nil
+	}
 	if !move.Exists(move.Dir) {
 		fmt.Fprintln(w, "\nk3s has the box again, and is starting its pods. `skiff migrate k3s` makes a new attempt.")
 		return nil
@@ -232,5 +251,8 @@ func (b *k3sBox) reportEnd(ctx context.Context) error {
 	fmt.Fprintf(w, "\nThis box has moved to Skiff.%s\n", down)
 	fmt.Fprintln(w, "  skiff migrate finish   frees the space of k3s, once all is well")
 	fmt.Fprintln(w, "  skiff migrate undo     goes back to k3s, until then")
+	if b.journal.OtherBoxes {
+		return b.announce(ctx)
+	}
 	return nil
 }

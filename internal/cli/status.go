@@ -66,6 +66,7 @@ func runStatus(c *cli.Context) error {
 		return fmt.Errorf("status: %w", err)
 	}
 	report := status.Look(ctx, options)
+	report.ToMove = withCommands(report.ToMove)
 	if report.All = c.Bool("all"); asJSON {
 		err = report.WriteJSON(c.App.Writer)
 	} else {

@@ -20,10 +20,10 @@ type Box struct{ Node, Role string }
 
 // Hold records in the plan's Nodes what k3s runs on each, and returns those other than first. Skiff holds them from its
 // first start on. With one box, it changes nothing.
-func Hold(plan *objects.Plan, l *objects.Listing, first string) (others []Box, _ error) {
+func Hold(plan *objects.Plan, l *objects.Listing, first string, hostPaths []string) (others []Box, _ error) {
 	plans := map[string]*handover.Plan{}
 	for _, n := range objects.All[corev1.Node](l.Objects, "", "nodes") {
-		plans[n.Name] = &handover.Plan{Role: roleOf(n), Pods: map[string]int{}, Ready: map[string]int{}}
+		plans[n.Name] = &handover.Plan{Role: roleOf(n), Pods: map[string]int{}, Ready: map[string]int{}, HostPaths: hostPaths}
 		if n.Name != first {
 			others = append(others, Box{n.Name, roleOf(n)})
 		}
@@ -57,6 +57,14 @@ func Hold(plan *objects.Plan, l *objects.Listing, first string) (others []Box, _
 		plan.Objects[i] = objects.New(u, o.Resource)
 	}
 	return others, nil
+}
+
+// Volumes returns those of a node, as the first box has decided about them.
+func Volumes(node string, p handover.Plan) (all []objects.Volume) {
+	for _, v := range p.Volumes {
+		all = append(all, objects.Volume{Name: v.Name, Node: node, Namespace: v.Namespace, Claim: v.Claim, Path: v.Path, NewPath: v.NewPath})
+	}
+	return all
 }
 
 // CheckHeld returns an error if Skiff has refused a Node that it must hold. Its pods would be replaced elsewhere.

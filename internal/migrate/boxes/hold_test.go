@@ -35,7 +35,7 @@ spec: {nodeName: c, restartPolicy: ` + policy + `}, ` + status + `}`
 		pod("job", "Job", "job", "Never", ready), pod("done", "Job", "done", "Never", "status: {phase: Succeeded}")))
 	l := &objects.Listing{Objects: slices.Concat(come, parse(t, "pods", pod("coredns", "ReplicaSet", "coredns-abc", "Always", ready)))}
 	plan := &objects.Plan{Objects: come, Volumes: []objects.Volume{{Name: "pv", Node: "c", Path: "/old", NewPath: "/new"}, {Name: "shared"}}}
-	others, err := Hold(plan, l, "a")
+	others, err := Hold(plan, l, "a", nil)
 	if err != nil || !slices.Equal(others, []Box{{"b", "server"}, {"c", "agent"}}) {
 		t.Fatalf("got %v, %v", others, err)
 	}
@@ -50,7 +50,7 @@ spec: {nodeName: c, restartPolicy: ` + policy + `}, ` + status + `}`
 	}
 
 	alone := &objects.Plan{Objects: slices.Clone(nodes[:1])}
-	if others, err := Hold(alone, &objects.Listing{Objects: nodes[:1]}, "a"); others != nil || err != nil || alone.Objects[0].Meta().Annotations != nil {
+	if others, err := Hold(alone, &objects.Listing{Objects: nodes[:1]}, "a", nil); others != nil || err != nil || alone.Objects[0].Meta().Annotations != nil {
 		t.Errorf("one box: got %v, %v, %s", others, err, alone.Objects[0].JSON)
 	}
 }

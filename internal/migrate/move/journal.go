@@ -59,11 +59,26 @@ type Journal struct {
 	Ready []objects.Workload `json:"ready,omitempty"`
 	// OtherBoxes is set if the cluster has more nodes.
 	OtherBoxes bool `json:"otherBoxes,omitempty"`
+	// Line is nil on the first of them. Announced is set once the cluster knows that this one has moved.
+	Line      *Line `json:"line,omitempty"`
+	Announced bool  `json:"announced,omitempty"`
+	// Forced is set if the user has ordered an undo that the cluster need not agree to.
+	Forced bool `json:"forced,omitempty"`
 	// Unsaved is set while Skiff's store may have changes that are nowhere else.
 	Unsaved bool `json:"unsaved,omitempty"`
 
 	dir string
 }
+
+// Line has the credentials with which a further box follows the first; see handover.Request.
+type Line struct {
+	Server string `json:"server"`
+	Token  string `json:"token"`
+	Secret string `json:"secret"`
+}
+
+// Unannounced reports whether the box has moved, and has yet to tell the cluster.
+func (j *Journal) Unannounced() bool { return j.Phase == Moved && j.OtherBoxes && !j.Announced }
 
 // K3s describes the installation of k3s.
 type K3s struct {
@@ -116,6 +131,8 @@ func (j *Journal) State() (what, do string) {
 	switch {
 	case j.Phase != Moved && Busy(j.dir):
 		return "the move from k3s is not finished", "`skiff migrate status` shows how far it has got"
+	case j.Unannounced():
+		return "the cluster does not know that this box has moved", "run `skiff migrate k3s` again"
 	case j.Phase == Moved:
 		return "the move from k3s is not finished", "if all is well, free its space with `skiff migrate finish`; `skiff migrate undo` goes back"
 	case j.Phase == Finishing:

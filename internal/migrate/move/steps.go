@@ -25,6 +25,8 @@ type Box interface {
 	StartK3s(context.Context) error
 	// Read reads the cluster for the last time, adds the Moves to the journal, and pauses k3s.
 	Read(context.Context) error
+	// Pause takes its place on a further box, whose Moves are known from the beginning.
+	Pause(context.Context) error
 	ContinueK3s(context.Context) error
 	// Seed gives Skiff what Read has read.
 	Seed(context.Context) error
@@ -75,7 +77,7 @@ type step struct {
 // repeated, because an interrupted migration is undone.
 func (m *Migration) steps() []step {
 	b := m.Box
-	return []step{
+	all := []step{
 		{"install", action{"install skiff", b.Install}, action{"remove skiff's service and state", b.Uninstall}},
 		{"copy", action{"copy files and images", b.Copy}, action{"", m.removeCopies}},
 		{"freeze", action{"freeze k3s", b.Freeze}, action{"wait for k3s", b.Thaw}},
@@ -88,6 +90,13 @@ func (m *Migration) steps() []step {
 		{StepStart, action{"start skiff", b.StartSkiff}, action{"stop skiff and its containers", b.StopSkiff}},
 		{"verify", action{"wait for the applications", b.Verify}, action{}},
 	}
+	if m.Journal.Line == nil {
+		return all
+	}
+	// The first box has dealt with the cluster. What is left of k3s may exit at any moment, so it is paused before the copy.
+	named := func(name string) int { return slices.IndexFunc(all, func(s step) bool { return s.name == name }) }
+	pause := step{"pause", action{"pause k3s", b.Pause}, action{"", b.ContinueK3s}}
+	return append([]step{all[named("install")], all[named("retire")], pause, all[named("copy")]}, all[named("stop"):]...)
 }
 
 // ErrUndone is part of the error of a migration that has failed, and has left the box to k3s.
@@ -123,7 +132,7 @@ func (m *Migration) runFrom(ctx context.Context, first int) error {
 			j.Steps = append(j.Steps, s.name)
 		}
 		if s.name == StepStart {
-			j.Phase, j.Unsaved = Verifying, true
+			j.Phase, j.Unsaved = Verifying, j.Line == nil // the first box goes back last, and lists the changes
 		}
 		err := j.Save()
 		if err == nil {

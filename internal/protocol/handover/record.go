@@ -63,6 +63,8 @@ type Plan struct {
 	// Ready counts those that were ready, except those of Jobs.
 	Ready   map[string]int `json:"ready,omitempty"`
 	Volumes []Volume       `json:"volumes,omitempty"`
+	// HostPaths are the paths of k3s that the cluster's pods and PersistentVolumes name.
+	HostPaths []string `json:"hostPaths,omitempty"`
 }
 
 // Volume is a local-path volume, with its directories in k3s and in Skiff.

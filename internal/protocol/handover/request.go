@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -23,7 +24,7 @@ type Action string
 
 // The actions at BoxPath. The first two need the token of the box's line, the others its secret.
 const (
-	// Describe returns Plan and Waiting, and changes nothing.
+	// Describe returns Plan, PodCIDRs and Waiting, and changes nothing.
 	Describe Action = "describe"
 	// Begin returns JoinToken. k3s is stopped afterwards.
 	Begin Action = "begin"
@@ -35,7 +36,7 @@ const (
 
 // The actions at both paths.
 const (
-	// Verify returns Failed and NotReady.
+	// Verify returns Failed, NotReady and Waiting.
 	Verify Action = "verify"
 	// Complete makes the node Moved.
 	Complete Action = "complete"
@@ -65,6 +66,8 @@ type Request struct {
 // Response has the fields that the Action names.
 type Response struct {
 	Plan Plan `json:"plan,omitzero"`
+	// PodCIDRs are the cluster's, unless another program routes them.
+	PodCIDRs []netip.Prefix `json:"podCIDRs,omitempty"`
 	// Waiting are the other nodes that are held.
 	Waiting []string `json:"waiting,omitempty"`
 	// JoinToken is valid only for the node's name and role.
@@ -78,15 +81,18 @@ type Response struct {
 
 // Line tells how to move a box.
 type Line struct {
-	Node    string `json:"node"`
-	Role    string `json:"role"`
-	Command string `json:"command"`
+	Node   string `json:"node"`
+	Role   string `json:"role"`
+	Server string `json:"server"`
+	Token  string `json:"token"`
+	// Command is made by whoever prints the line, and knows where the box can get skiff.
+	Command string `json:"command,omitempty"`
 }
 
 // FormatLines returns the lines for people, after an empty one; "" if there are none.
 func FormatLines(lines []Line) (text string) {
 	for _, l := range lines {
-		text += fmt.Sprintf("\nOn %s (%s), run as root:\n  %s\n", l.Node, l.Role, l.Command)
+		text += fmt.Sprintf("\nOn %s (%s), run:\n  %s\n", l.Node, l.Role, l.Command)
 	}
 	return text
 }

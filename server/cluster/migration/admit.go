@@ -57,7 +57,7 @@ func (s *Service) lines(ctx context.Context) (answer handover.Response, _ error)
 		if err != nil {
 			return answer, err
 		}
-		answer.Lines = append(answer.Lines, handover.Line{Node: n.Name, Role: plan.Role, Command: fmt.Sprintf("skiff migrate k3s --server %s --token %s", s.URL(), token)})
+		answer.Lines = append(answer.Lines, handover.Line{Node: n.Name, Role: plan.Role, Server: s.URL(), Token: token.String()})
 	}
 	slices.SortFunc(answer.Lines, func(a, b handover.Line) int { return cmp.Or(cmp.Compare(b.Role, a.Role), cmp.Compare(a.Node, b.Node)) })
 	return answer, nil
@@ -86,7 +86,7 @@ func (s *Service) admit(ctx context.Context, n *corev1.Node, q handover.Request)
 	case nodeutil.IsReady(n) && handover.PhaseOf(n) == handover.Joining && !hasSecret(n, q.Secret):
 		return answer, refuse("node %q is joining from another box, or has only just gone back: try again in a minute", n.Name)
 	case q.Action == handover.Describe:
-		return handover.Response{Plan: plan, Waiting: names(s.cachedNodes(), n.Name, handover.IsHeld)}, nil
+		return handover.Response{Plan: plan, PodCIDRs: s.PodCIDRs, Waiting: names(s.cachedNodes(), n.Name, handover.IsHeld)}, nil
 	case len(q.Secret) < minSecret:
 		return answer, refuse("the box's secret is too short")
 	}

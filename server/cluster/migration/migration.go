@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/kubernetes"
 	corelisters "k8s.io/client-go/listers/core/v1"
@@ -29,6 +31,8 @@ type Service struct {
 	Pods         corelisters.PodLister
 	PKI          *pki.PKI
 	ServerTokens *join.ServerTokens
+	// PodCIDRs are those of handover.Response.
+	PodCIDRs []netip.Prefix
 	// URL returns the URL of this server.
 	URL func() string
 	// IsServer reports whether a name is that of a member of the store.
@@ -73,6 +77,8 @@ func (s *Service) serveAdmin(ctx context.Context, q handover.Request) (handover.
 		n, err := s.node(ctx, q.Node)
 		if err == nil {
 			err = s.complete(ctx, n)
+		} else if apierrors.IsNotFound(err) { // a server without an agent
+			err = nil
 		}
 		return handover.Response{}, err
 	case handover.CheckUndo:

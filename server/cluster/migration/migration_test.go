@@ -85,8 +85,7 @@ func (c *cluster) ask(path string, q Request, want string) (answer Response) {
 // token returns ID.SECRET of a node's line.
 func (c *cluster) token(node string) string {
 	lines := c.ask(AdminPath, Request{Action: List}, "").Lines
-	command := lines[slices.IndexFunc(lines, func(l Line) bool { return l.Node == node })].Command
-	token, err := pki.ParseToken(strings.TrimPrefix(command, "skiff migrate k3s --server https://a:6443 --token "))
+	token, err := pki.ParseToken(lines[slices.IndexFunc(lines, func(l Line) bool { return l.Node == node })].Token)
 	c.must(nil, err)
 	return token.ID + "." + token.Secret
 }

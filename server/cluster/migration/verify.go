@@ -16,7 +16,7 @@ import (
 // verify compares the applications with what was ready in k3s, for the box that is moving. While other boxes wait, any
 // application may need one of them, so the box has only failed at those of which it cannot even start a container.
 func (s *Service) verify(name string) (answer handover.Response, _ error) {
-	if n, _ := s.Nodes.Get(name); n == nil || !nodeutil.IsReady(n) {
+	if n, _ := s.Nodes.Get(name); n != nil && !nodeutil.IsReady(n) { // a server without an agent has none
 		answer.Failed = append(answer.Failed, "node "+name+" is not Ready")
 	}
 	nodes := s.cachedNodes()
