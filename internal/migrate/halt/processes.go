@@ -17,6 +17,9 @@ import (
 	"skiff/internal/host/process"
 )
 
+// containerd is the name of its process.
+const containerd = "containerd"
+
 // proc is a process that has not exited.
 type proc struct {
 	pid, parent int
@@ -82,12 +85,15 @@ func signal(list []proc, s syscall.Signal) (err error) {
 // deciding returns the processes of the k3s with a process ID, except for those that stopping a pod needs: containerd, and
 // programs that may have the lock of iptables.
 func deciding(pid int) []proc {
-	needed := family(func(p proc) bool { return p.name == "containerd" || strings.Contains(p.name, "tables") })
+	needed := family(func(p proc) bool { return p.name == containerd || strings.Contains(p.name, "tables") })
 	return slices.DeleteFunc(family(func(p proc) bool { return p.pid == pid }), func(p proc) bool { return slices.Contains(needed, p) })
 }
 
 // Pause suspends the k3s with a process ID. Stopping it would also end its containerd, without which its containers could only be killed.
-func Pause(pid int) error { return signal(deciding(pid), syscall.SIGSTOP) }
+func Pause(pid int) error {
+	drain(pid)
+	return signal(deciding(pid), syscall.SIGSTOP)
+}
 
 // Continue lets a k3s go on that may be paused. pid is 0 if it does not run.
 func Continue(pid int) error { return signal(deciding(pid), syscall.SIGCONT) }
