@@ -199,7 +199,7 @@ func (b *k3sBox) readCluster(ctx context.Context) error {
 		return err
 	}
 	j := b.journal
-	b.plan, err = objects.Decide(listing, objects.Options{VolumePath: layout.VolumePath(j.Node), ClusterDomain: b.node.Settings.Get("cluster-domain")})
+	b.plan, err = objects.Decide(listing, objects.Options{VolumePath: layout.VolumePath(j.Node), VolumeDir: layout.VolumeDir(), ClusterDomain: b.node.Settings.Get("cluster-domain")})
 	if err != nil {
 		return err
 	}

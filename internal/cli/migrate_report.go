@@ -122,6 +122,7 @@ func (b *k3sBox) reportObjects(ctx context.Context, r *moveReport) error {
 	})
 	r.addNotes(slices.Concat(trial.Notes, b.plan.Notes, unread))
 	r.comes.addf("%s, with their UIDs and addresses", counted(trial.Stored, "object"))
+	r.comes.addf("kubeconfigs and tokens, until `skiff certificate rotate-ca`")
 	r.comes.addf("%s that must be ready again", counted(len(b.plan.Ready), "application"))
 	for _, w := range b.plan.Ready {
 		r.comes.detailf("%s: %s", w.Ref, counted(w.Ready, "ready pod"))
@@ -145,8 +146,11 @@ func (r *moveReport) addNotes(notes []objects.Note) {
 		case objects.Comes:
 			r.mind.addf("%s", line)
 		case objects.Replaced:
-			parts[n.By]++
-			r.replaced.detailf("%s: %s", n.By, line)
+			if parts[n.By]++; n.Text != "" {
+				r.mind.addf("%s", line)
+			} else {
+				r.replaced.detailf("%s: %s", n.By, line)
+			}
 		case objects.Remade:
 		}
 	}

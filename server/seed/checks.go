@@ -7,12 +7,12 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	rbaclisters "k8s.io/client-go/listers/rbac/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"skiff/internal/kube/identity"
 	"skiff/internal/migrate/objects"
 	"skiff/server/admission"
 	"skiff/server/admission/addressrestriction"
@@ -79,7 +79,7 @@ func index[T any](all []*T) cache.Indexer {
 func (c *checks) admit(ctx context.Context, o objects.Object, obj registry.Object) (warnings []string) {
 	a := &admission.Attributes{
 		Operation: admission.Create, Kind: schema.GroupVersionKind{Group: o.Group, Version: o.Version, Kind: o.Kind}, Resource: o.GroupResource().WithVersion(o.Version),
-		Namespace: o.Namespace, Name: o.Name, Object: obj, User: identity.APIServer, Warn: func(text string) { warnings = append(warnings, text) },
+		Namespace: o.Namespace, Name: o.Name, Object: obj, User: &user.DefaultInfo{}, Warn: func(text string) { warnings = append(warnings, text) },
 	}
 	if err := c.grants.Admit(ctx, a); err != nil {
 		a.Warn(err.Error())

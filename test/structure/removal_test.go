@@ -37,6 +37,7 @@ var removers = map[string]string{
 	"runtime/containerd/tasks.destroy":         "runc's state of a container that has no processes, in /run",
 	"runtime/containerd/tasks.remove":          "the bundle of a container",
 	"internal/programs.Prune":                  "the embedded executables of earlier versions",
+	"server/seed.Try":                          "the temporary directory with the keys of a trial",
 	"store/cluster.bootstrap":                  "the state of a store that has never had a cluster",
 	"store/cluster.removeAllButSeed":           "what an interrupted start from a backup has left",
 	"store/fsm.openState":                      "a state file that is rebuilt from the log",

@@ -105,6 +105,20 @@ func (l Layout) VolumePath(node string) func(objects.Volume) string {
 	}
 }
 
+// VolumeDir returns the directory that takes the place of Storage, "" if that is the default one.
+func (l Layout) VolumeDir() string {
+	dir := l.Storage
+	if l.Removes(dir) {
+		dir = l.refuge(dir)
+	} else if !exists(dir) {
+		return ""
+	}
+	if dir == l.Volumes {
+		return ""
+	}
+	return dir
+}
+
 // Placement is where the data of a node goes.
 type Placement struct {
 	Moves []Move
@@ -117,10 +131,8 @@ type Placement struct {
 // Place decides about the volumes of this box's node, and about all else in the directories of k3s that is not its own.
 func (l Layout) Place(volumes []objects.Volume) (*Placement, error) {
 	p := &Placement{}
-	if l.Removes(l.Storage) {
-		l.addDir(p, l.refuge(l.Storage))
-	} else if exists(l.Storage) {
-		l.addDir(p, l.Storage)
+	if dir := l.VolumeDir(); dir != "" {
+		l.addDir(p, dir)
 	}
 	var taken []string
 	for _, v := range volumes {

@@ -27,7 +27,8 @@ func Digest(objects []Object) Digests {
 	for _, o := range objects {
 		e := &entry{Object: o, meta: o.Meta()}
 		isMade := metav1.GetControllerOfNoCopy(e.meta) != nil && o.Is("pods", "replicasets.apps", "controllerrevisions.apps", "jobs.batch")
-		if isMade || d.isDerived(e) || o.Is("leases.coordination.k8s.io") || o.Is("configmaps") && o.Name == "kube-root-ca.crt" {
+		isInstalled := e.meta.Annotations["skiff.io/digest"] != "" || isDefault(e) && !isEdited(e)
+		if isMade || isInstalled || d.isDerived(e) || o.Is("leases.coordination.k8s.io") || o.Is("configmaps") && o.Name == "kube-root-ca.crt" {
 			continue
 		}
 		content := o.Unstructured().Object

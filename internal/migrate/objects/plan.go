@@ -51,6 +51,8 @@ type Note struct {
 type Options struct {
 	// VolumePath returns the new directory of a local-path volume, on any node. With nil or "", it keeps its path.
 	VolumePath func(Volume) string
+	// VolumeDir is where new volumes of the class local-path belong, "" for Skiff's default directory.
+	VolumeDir string
 	// ClusterDomain is cluster.local if it is empty.
 	ClusterDomain string
 }

@@ -30,7 +30,7 @@ func TestDecide(t *testing.T) {
 				t.Fatal(err)
 			}
 			listing := objectstest.Listing(t, string(a.Files[0].Data))
-			plan, err := objects.Decide(listing, objects.Options{VolumePath: func(v objects.Volume) string { return "/new/" + v.Node + "/" + filepath.Base(v.Path) }})
+			plan, err := objects.Decide(listing, objects.Options{VolumeDir: "/disk", VolumePath: func(v objects.Volume) string { return "/new/" + v.Node + "/" + filepath.Base(v.Path) }})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -107,6 +107,7 @@ func TestDiff(t *testing.T) {
 - {apiVersion: v1, kind: ConfigMap, metadata: {namespace: a, name: recreated, uid: second}}
 - {apiVersion: apps/v1, kind: Deployment, metadata: {namespace: a, name: web, resourceVersion: "2"}, status: {replicas: 2}}
 - {apiVersion: v1, kind: Pod, metadata: {namespace: a, name: web-1, ownerReferences: [{kind: ReplicaSet, controller: true}]}}
+- {apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: middlewares.traefik.io, annotations: {skiff.io/digest: x}}}
 - {apiVersion: v1, kind: Endpoints, metadata: {namespace: a, name: web}}
 - {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {namespace: a, name: leader}}
 `)

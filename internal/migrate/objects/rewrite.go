@@ -58,6 +58,8 @@ func (d *decider) changeFor(e *entry) func(*entry, *unstructured.Unstructured) {
 		return d.changeService
 	case "persistentvolumes":
 		return d.changeVolume
+	case "storageclasses.storage.k8s.io":
+		return d.changeStorageClass
 	case "leases.coordination.k8s.io":
 		return d.changeLease
 	case "apiservices.apiregistration.k8s.io":

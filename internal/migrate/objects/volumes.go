@@ -45,6 +45,19 @@ func (d *decider) changeVolume(e *entry, u *unstructured.Unstructured) {
 	}
 }
 
+// changeStorageClass keeps new volumes of the class local-path on the disk that k3s had for them. A node refuses a class
+// whose directory it does not have, and those of other nodes are not known here.
+func (d *decider) changeStorageClass(e *entry, u *unstructured.Unstructured) {
+	switch {
+	case d.VolumeDir == "" || d.manifestOf(e) != byLocalPath:
+	case len(d.nodes) > 1:
+		d.warn(e.Ref, "new volumes go to Skiff's data directory, not to %s; for that, create a class with the parameter path", d.VolumeDir)
+	default:
+		set(u, d.VolumeDir, "parameters", "path")
+		d.warn(e.Ref, "new volumes go to %s, so further nodes need that in volume-dir", d.VolumeDir)
+	}
+}
+
 // nodeOf returns the name of the node that has a volume. Volumes name it by a label, which can differ.
 func (d *decider) nodeOf(pv *corev1.PersistentVolume) string {
 	var matching []string
