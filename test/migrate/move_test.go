@@ -3,6 +3,8 @@ package migrate
 import (
 	"fmt"
 	"net/http"
+	"regexp"
+	"strings"
 	"testing"
 
 	"skiff/test/migrate/standin"
@@ -15,8 +17,23 @@ const (
 	helm    = standin.Parts + "/helm --kubeconfig " + standin.Kubeconfig + " "
 )
 
-// TestMoveAndBack moves a box with objects of many kinds, uses it, goes back, and moves again.
-func TestMoveAndBack(t *testing.T) {
+// guide types the commands in a section of the guide into a terminal, agrees, and returns their output.
+func (l *lab) guide(heading string) (out string) {
+	l.t.Helper()
+	_, section, _ := strings.Cut(read(l.t, "../../docs/getting-started/k3s.md"), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		out += l.Sh(fmt.Sprintf("echo yes | script --quiet --return --command '%s' /dev/null", block[1]))
+	}
+	if out == "" {
+		l.t.Fatalf("the guide has no commands in a section %q", heading)
+	}
+	l.t.Log(out)
+	return out
+}
+
+// TestGuide moves a box with objects of many kinds, uses it, goes back, moves again, and finishes.
+func TestGuide(t *testing.T) {
 	slow(t)
 	l := newLab(t, twoApps...)
 	l.Apply(read(t, "testdata/homelab.yaml"))
@@ -25,14 +42,12 @@ func TestMoveAndBack(t *testing.T) {
 	l.expectTokens()
 
 	l.unchanged(func() {
-		report := l.Sh("skiff migrate k3s --dry-run --details")
-		t.Log(report)
-		mentions(t, report, "Traefik", "ServiceLB", "local-path", "CoreDNS", "metrics-server", "flannel",
-			"secrets-encryption", "k3s.example", "write-kubeconfig-mode", "room=attic", "registries.yaml", "notes.yaml", "3 local-path volumes")
+		mentions(t, l.guide("Read the report"), "Traefik", "ServiceLB", "local-path", "CoreDNS", "metrics-server", "flannel",
+			"secrets-encryption", "k3s.example", "write-kubeconfig-mode", "room=attic", "registries.yaml", "manifest", "3 local-path volumes")
 	})
 	l.expectK3s()
 
-	t.Log(l.Sh(migrate))
+	l.guide("Move")
 	l.expectSkiff()
 	l.expectRestarts(1)
 	l.expectTokens()
@@ -49,15 +64,14 @@ func TestMoveAndBack(t *testing.T) {
 	l.Sh(helm + "rollback -n wiki by-hand 1")
 	l.Kubectl("create configmap -n shop prices")
 	l.Kubectl("delete cronjob -n shop leap-day")
-	out := l.Sh(undo)
-	t.Log(out)
-	mentions(t, out, "wiki/by-hand", "shop/prices", "shop/leap-day")
+	mentions(t, l.guide("Go back"), "wiki/by-hand", "shop/prices", "shop/leap-day")
 	l.expectK3s()
 	l.expectRestarts(2)
 	l.expectTokens()
 	l.awaitAnswer(l.urls["shop"][0]+"/order", "", "a boat")
 
-	l.Sh(migrate)
+	l.guide("Move")
+	l.guide("Finish")
 	l.expectSkiff()
 	l.expectRestarts(3)
 }
