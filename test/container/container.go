@@ -80,7 +80,10 @@ func Boot(t testing.TB, cfg Config) *Container {
 // PowerOn boots the container again after PowerOff.
 func (c *Container) PowerOn() {
 	c.t.Helper()
-	var err error
+	err := c.awaitDiskUnused()
+	if err != nil {
+		c.t.Fatal(err)
+	}
 	if c.groups, err = newCgroups(filepath.Base(filepath.Dir(c.work)) + "-" + filepath.Base(c.work)); err != nil {
 		c.t.Fatal(err)
 	}
@@ -231,9 +234,6 @@ func (c *Container) PowerOff() {
 	_ = c.first.Wait()
 	if err := c.groups.remove(); err != nil {
 		c.t.Errorf("the container's cgroups: %v", err)
-	}
-	if err := c.awaitDiskUnused(); err != nil {
-		c.t.Error(err)
 	}
 }
 

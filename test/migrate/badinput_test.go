@@ -32,7 +32,7 @@ func TestBadInput(t *testing.T) {
 		{"nothing to finish", "", finish, "no migration", ""},
 		{"data directory inside of k3s", "", migrate + " --data-dir /var/lib/rancher/k3s/skiff", "another directory", ""},
 		{"not running", "systemctl stop k3s", migrate, "systemctl start k3s", ""},
-		{"no k3s", "mv " + unit + " /root", migrate, "no k3s", "mv /root/k3s.service " + unit + "; systemctl start k3s"},
+		{"no k3s", "mv " + unit + " /root", migrate, "--from-kubeconfig", "mv /root/k3s.service " + unit + "; systemctl start k3s"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := l.in(t)
@@ -49,7 +49,7 @@ func TestBadInput(t *testing.T) {
 		l.Sh("mkdir -p " + journalDir)
 		l.Hold(migrate, journalDir, l.journalWrite(4), func() {
 			for _, command := range []string{migrate, undo, finish} {
-				l.refuses(command, "under way")
+				l.refuses(command, "skiff migrate status")
 			}
 		})
 		l.expectSkiff()

@@ -170,7 +170,7 @@ func (l *lab) expectData(runs, stopped string) {
 func (l *lab) expectListing(differences func() []string) {
 	l.t.Helper()
 	lines := differences()
-	for deadline := time.Now().Add(time.Minute); len(lines) > 0 && time.Now().Before(deadline); lines = differences() {
+	for deadline := time.Now().Add(30 * time.Second); len(lines) > 0 && time.Now().Before(deadline); lines = differences() {
 		time.Sleep(2 * time.Second)
 	}
 	if len(lines) > 0 {

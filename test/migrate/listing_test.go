@@ -106,5 +106,22 @@ var restarted = []string{
 // moved are the further differences between the user's objects in k3s and in Skiff.
 var moved = []string{
 	`\S+ (kube-\S+|default)?/\S+ added`, // Skiff's own
+
+	// What k3s keeps for its own parts, and Skiff for those that replace them.
 	`\S+ kube-system/svclb\S* removed`,
+	`\S+ (kube-system)?/(helm-\S+|chart-\S+) removed`, `addons \S+ removed`,
+	`\S+ \S+ \.metadata\.(labels|annotations)\.(objectset\.rio|helmcharts(\.helm)?)\.cattle\.io/`,
+	`(configmaps wiki/motd|helmcharts \S+) \.metadata\.annotations\.(skiff/manifest|kubectl\.kubernetes\.io/last-applied)`,
+	`helmcharts \S+ \.(metadata\.finalizers|spec\.driver|status)`,
+	`nodes \S+ \.(metadata\.annotations\.(flannel|k3s|skiff)\.|metadata\.finalizers|spec\.providerID)`,
+	`services \S+ \.(metadata\.finalizers|status\.conditions|status\.loadBalancer\.ingress\.0\.ports)`,
+	`persistentvolumes \S+ \.(metadata\.annotations\.pv\.kubernetes\.io/provisioned-by|metadata\.finalizers|spec\.local\.path|spec\.hostPath)`,
+	`(configmaps \S+/kube-root-ca\.crt|secrets shop/ci) \.data\.ca\.crt`,
+
+	// What every cluster derives from other objects.
+	`(endpoints|ipaddresses|apiservices) \S+ \.metadata\.(uid|creationTimestamp)`, `endpointslices \S+ (added|removed)`,
+
+	// What the stand-in does not set, mostly because its Kubernetes is older.
+	`\S+ \S+ \.status\.terminatingReplicas: "0"`, `jobs \S+ \.status\.ready: "", was "0"`,
+	`persistentvolumeclaims \S+ \.status\.conditions`, `ingresses \S+ \.status\.loadBalancer`,
 }

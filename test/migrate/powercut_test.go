@@ -96,9 +96,10 @@ func (l *lab) eachMoment(try func(l *lab, dir string, when func(string) bool) bo
 		}
 	})
 	const most = 30
-	for n, more := 1, true; more && n < most && !l.t.Failed(); n++ {
+	for n, more := 1, true; more && n < most; n++ {
 		l.t.Run(fmt.Sprint(n), func(t *testing.T) {
 			l := l.in(t)
+			more = false // after a fatal error, the box is of no use
 			if more = try(l, journalDir, l.journalWrite(n)); !more && n == 1 {
 				t.Error("the journal was not written")
 			}
