@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -203,7 +204,7 @@ func writeVolumes(w io.Writer, list []volumeadmin.Volume, now time.Time) error {
 		fmt.Fprintln(table, "CLAIM\tVOLUME\tNODE\tSTATE\tCREATED\tBACKUP\tSTANDBY\tPATH")
 	}
 	for _, v := range list {
-		row := []string{v.ClaimKey(), v.Name, v.Node, string(v.State), ago(v.Created, now), "none", "none", v.Path}
+		row := []string{v.ClaimKey(), v.Name, v.Node, string(v.State), ago(v.Created, now), "none", "none", cmp.Or(v.Folder, v.Path)}
 		if t := v.Data.Transfer; t.ID != "" {
 			row[3] = describeTransfer(t)
 		}

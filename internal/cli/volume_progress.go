@@ -106,7 +106,7 @@ func transferOutcome(claim string, t volumedata.Transfer, pv *corev1.PersistentV
 	if t.Error != "" {
 		return "", fmt.Errorf("%s; the volume is unchanged", t.Error)
 	}
-	text := fmt.Sprintf("PVC %s is on node %s, in %s", claim, t.To.Node, filepath.Dir(volumeapi.PathOf(pv)))
+	text := fmt.Sprintf("PVC %s is on node %s, in %s", claim, t.To.Node, cmp.Or(volumeapi.FolderOf(pv), filepath.Dir(volumeapi.PathOf(pv))))
 	if !t.From.Time.IsZero() {
 		text += ", with its data of " + t.From.Time.Local().Format(time.DateTime)
 	}
@@ -116,7 +116,9 @@ func transferOutcome(claim string, t volumedata.Transfer, pv *corev1.PersistentV
 	if former := volumedata.StatusOf(pv).Former; len(former) > 0 && t.Kind != volumedata.Move {
 		text += fmt.Sprintf(".\nIf its pods lack an image that only node %s had, `skiff backup images %[1]s` has it", former[len(former)-1])
 	}
-	if !t.Empty {
+	if folder := volumeapi.FolderOf(pv); folder != "" {
+		text += ".\nWhat it had before stays next to it until you delete it, as ." + filepath.Base(folder) + ".replaced-TIME"
+	} else if !t.Empty {
 		text += ".\nWhat it had before goes to the trash: skiff volume list --deleted"
 	} else if t.From.Target != "" {
 		text += ".\nIf it was deleted recently, the trash has newer data: skiff volume list --deleted"

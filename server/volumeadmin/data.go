@@ -205,6 +205,9 @@ func (p *planner) directory(ctx context.Context, class string) string {
 
 func (p *planner) planMove(ctx context.Context, v *subject) error {
 	to := volumedata.Place{Node: cmp.Or(p.Node, v.node), Area: volumedata.Replicas, Parent: p.directory(ctx, v.pv.Spec.StorageClassName), Name: volumedata.NameOf(v.pv)}
+	if folder := volumeapi.FolderOf(v.pv); folder != "" {
+		return refuse("PVC %s is the folder %s, which Skiff does not move: stop its application, back it up, and restore it with --node", v.name, folder)
+	}
 	if here := filepath.Dir(volumeapi.PathOf(v.pv)); to.Node == v.node && cmp.Or(p.Dir, here) == here {
 		return refuse("PVC %s is already in %s on node %s", v.name, here, v.node)
 	}

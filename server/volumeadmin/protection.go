@@ -60,6 +60,7 @@ func (r *Report) addProtection(o objects, classes []storagev1.StorageClass, opti
 			missing = fmt.Errorf("its StorageClass %s does not exist", pv.Spec.StorageClassName)
 		}
 		policy, invalid := volumedata.PolicyOf(parameters, claim.Annotations)
+		invalid = cmp.Or(invalid, policy.FitTo(pv))
 		c := protection{Volume: v, Policy: policy, created: pv.CreationTimestamp.Time}
 		if v.Protected, invalid = !policy.NoBackup, cmp.Or(invalid, missing); invalid != nil {
 			c.add("VolumeSettingInvalid", "correct it; until then, no old backup is removed", "has an invalid setting: %s", invalid)

@@ -47,6 +47,8 @@ type Volume struct {
 	NoTrash bool `json:"noTrash,omitempty"`
 	// Chosen is true if its PersistentVolume has volumeapi.AnnotationChosen.
 	Chosen bool `json:"chosen,omitempty"`
+	// Folder is the volumeapi.AnnotationFolder of its PersistentVolume.
+	Folder string `json:"folder,omitempty"`
 	// Protected is true if it has a claim that has not opted out of backups.
 	Protected bool              `json:"protected,omitempty"`
 	Data      volumedata.Status `json:"data,omitzero"`
@@ -245,6 +247,6 @@ func (v Volume) claimedAs(pv *corev1.PersistentVolume) Volume {
 	if ref := pv.Spec.ClaimRef; ref != nil {
 		v.Namespace, v.Claim = ref.Namespace, ref.Name
 	}
-	v.Chosen, v.Data = volumeapi.IsChosen(pv), volumedata.StatusOf(pv)
+	v.Chosen, v.Folder, v.Data = volumeapi.IsChosen(pv), volumeapi.FolderOf(pv), volumedata.StatusOf(pv)
 	return v
 }

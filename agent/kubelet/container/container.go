@@ -16,6 +16,8 @@ type Volume struct {
 	Path string
 	// ReadOnly is true if the volume can only be mounted read-only.
 	ReadOnly bool
+	// NoLinks is true if a subPath must not lead through symbolic links. Path then has none either.
+	NoLinks bool
 	// Image, if set, is the image that the runtime mounts. Path is then unused.
 	Image *runtimeapi.ImageSpec
 	// Device, if set, is the path of a block device. Path is then unused.

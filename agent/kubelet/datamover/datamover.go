@@ -110,6 +110,7 @@ func (s *Server) backupDir(p volumedata.Place) string {
 
 func (s *Server) report(ctx context.Context, about volumedata.Place) (volumedata.Report, error) {
 	r := s.Volumes.Report(s.backupDir(about))
+	r.LacksFolder = about.Folder != "" && s.Volumes.LacksFolder(about.Folder)
 	if s.Images == nil || about.Area != volumedata.Images {
 		return r, nil
 	}

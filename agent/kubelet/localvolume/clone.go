@@ -63,11 +63,15 @@ func (m *Manager) beginClone(p place, r volumeapi.Request) (*clone, error) {
 	if disk, err := p.dir.space(); m.isHeld(source.live()) || err == nil && m.evictsFor(disk) {
 		return nil, fmt.Errorf("%s is not copied while the disk is full, or while it exceeds its PVC's size after filling the disk", r.Source)
 	}
+	files, err := m.files(source)
+	if err != nil {
+		return nil, err
+	}
 	if err := m.create(p, r); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	path, c := p.live(), &clone{source: source.live(), temp: p.unfinished(), cancel: cancel, done: make(chan struct{})}
+	path, c := p.live(), &clone{source: files, temp: p.unfinished(), cancel: cancel, done: make(chan struct{})}
 	c.giveUp = time.AfterFunc(cloneTimeout, func() { m.abandon(p, c) })
 	m.clones[path] = c
 	go func() {

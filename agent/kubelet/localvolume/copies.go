@@ -38,7 +38,12 @@ func (c Copy) Dir() string { return c.dir.join(areaDir(c.area), c.name) }
 func (c Copy) Repository() string { return filepath.Join(c.Dir(), "repository") }
 
 // Files returns the directory that can become the volume.
-func (c Copy) Files() string { return filepath.Join(c.Dir(), "files") }
+func (c Copy) Files() string {
+	if folder := c.folder(); folder != "" {
+		return filepath.Join(filepath.Dir(folder), newPrefix+c.name)
+	}
+	return filepath.Join(c.Dir(), "files")
+}
 
 // StateFile returns the file with the backupjob.State of Files.
 func (c Copy) StateFile() string { return filepath.Join(c.Dir(), "state.json") }
@@ -61,13 +66,18 @@ func (m *Manager) Copy(at volumedata.Place, create bool) (Copy, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c, d, err := m.findCopy(at)
-	if err != nil || !create || exists(c.Dir()) {
+	if err != nil || !create {
 		return c, err
 	}
-	if err := d.use(c.dir, m.cfg.Node); err != nil {
-		return c, err
+	if !exists(c.Dir()) {
+		if err = d.use(c.dir, m.cfg.Node); err == nil {
+			err = cmp.Or(os.MkdirAll(c.Dir(), 0o700), atomicfile.WriteJSON(c.ownerFile(), m.cfg.Node))
+		}
 	}
-	return c, cmp.Or(os.MkdirAll(c.Dir(), 0o700), atomicfile.WriteJSON(c.ownerFile(), m.cfg.Node))
+	if err == nil && at.Folder != "" {
+		err = m.aimAt(c, at.Folder)
+	}
+	return c, err
 }
 
 func (m *Manager) findCopy(at volumedata.Place) (Copy, *disks, error) {
@@ -105,7 +115,7 @@ func (m *Manager) PrepareFiles(c Copy) error {
 	if err := errors.Join(atomicfile.Remove(c.StateFile()), atomicfile.SyncDir(c.Dir())); err != nil {
 		return err
 	}
-	if err := os.Mkdir(c.Files(), 0o700); err != nil {
+	if err := os.Mkdir(c.Files(), 0o700); err != nil || c.folder() != "" {
 		return err
 	}
 	const unlimited = 1 << 41 // the most that all formats of quotas can hold
@@ -124,8 +134,11 @@ func (m *Manager) Activate(_ context.Context, a volumedata.Activation) (string, 
 	if err != nil {
 		return "", err
 	}
-	if a.Tree.IsZero() || c.state() != (backupjob.State{Tree: a.Tree}) || !exists(c.Files()) && !exists(c.live()) {
+	if a.Tree.IsZero() || c.state() != (backupjob.State{Tree: a.Tree}) || !exists(c.Files()) && !exists(cmp.Or(c.folder(), c.live())) {
 		return "", volumeapi.Errorf(volumeapi.StatusRefused, "the copy in %s is incomplete", c.Dir())
+	}
+	if c.folder() != "" {
+		return c.live(), m.replaceFolder(c, a.Record)
 	}
 	if exists(c.Files()) {
 		for _, dir := range m.dirs {
@@ -195,7 +208,7 @@ func (m *Manager) Discard(_ context.Context, d volumedata.Discard) error {
 	if err != nil || !exists(c.Dir()) {
 		return err
 	}
-	if !d.Erase && exists(c.Files()) && (c.area == volumedata.Replicas || !c.state().Tree.IsZero()) {
+	if !d.Erase && c.folder() == "" && exists(c.Files()) && (c.area == volumedata.Replicas || !c.state().Tree.IsZero()) {
 		if err := m.trashAsOther(c.place, c.Files()); err != nil {
 			return err
 		}
@@ -258,13 +271,14 @@ func (m *Manager) describeHeld(p place, path string) (volumedata.Held, bool) {
 	return volumedata.Held{Path: path, Inode: st.Ino}, ok
 }
 
-// Current returns where the volume is that was created at path, and the name of its PersistentVolume.
+// Current returns where the files are of the volume that was created at path, and the name of its PersistentVolume.
 func (m *Manager) Current(path string) (current, name string, err error) {
-	err = m.change(path, func(p place) error {
-		if current, name = p.live(), p.describe().Name; !exists(current) {
+	err = m.change(path, func(p place) (err error) {
+		if name = p.describe().Name; !exists(p.live()) {
 			return errors.New("the volume is in the trash")
 		}
-		return nil
+		current, err = m.files(p)
+		return err
 	})
 	return current, name, err
 }

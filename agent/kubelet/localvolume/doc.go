@@ -14,5 +14,7 @@
 //	.skiff-trash/.clock        how long Skiff has run with something in this trash
 //	.skiff-AREA/NAME/          a Copy: for a standby or a move, a restore, or snapshots
 //
+// A volume can also stand for a folder of the user, which none of this touches (folder.go).
+//
 // docs/internals/adr/0049-the-trash.md gives the reasons.
 package localvolume

@@ -55,7 +55,11 @@ func (p place) condemn(from string) error {
 
 // condemnCopy is the point of no return for a copy. Its files go by themselves, because they have a quota.
 func (c Copy) condemnCopy() error {
-	if exists(c.Files()) {
+	if c.folder() != "" { // they may be on another disk, and have only come from a backup
+		if err := erase(c.Files()); err != nil {
+			return err
+		}
+	} else if exists(c.Files()) {
 		if err := c.renamed().condemn(c.Files()); err != nil {
 			return err
 		}

@@ -72,6 +72,9 @@ func (p place) exists() bool { return exists(p.live()) || exists(p.trashed()) }
 func (m *Manager) Locate(claim *corev1.PersistentVolumeClaim, v *corev1.PersistentVolume) (string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if volumeapi.FolderOf(v) != "" {
+		return m.locateFolder(claim, v)
+	}
 	path := volumeapi.PathOf(v)
 	p, err := m.find(path)
 	switch {

@@ -24,7 +24,7 @@ func (m *Manager) Delete(ctx context.Context, d volumeapi.Deletion) error {
 		delete(m.sizes, p.name)
 		delete(m.kept, p)
 		m.held.Delete(p.name)
-		if d.SkipTrash || d.OnlyEmpty || m.cfg.KeepDeleted < 0 {
+		if empty, _ := isEmpty(p.live()); d.SkipTrash || d.OnlyEmpty || m.cfg.KeepDeleted < 0 || empty && p.folder() != "" {
 			m.cfg.Log.Info("erasing a volume that skips the trash", "path", p.live())
 			return p.condemn(p.live())
 		}

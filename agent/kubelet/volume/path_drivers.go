@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/protocol/volumeapi"
 )
 
 // hostPathDriver provides persistent volumes of type hostPath. They are used in place.
@@ -31,7 +32,10 @@ func (hostPathDriver) Supports(s *Source) bool {
 func (hostPathDriver) ManagesGroup(*Source) bool { return false }
 
 func (hostPathDriver) SetUp(_ context.Context, s *Source) (container.Volume, error) {
-	return locate(s, s.Volume.Spec.HostPath.Path), checkHostPath(s.Volume.Spec.HostPath)
+	v := locate(s, s.Volume.Spec.HostPath.Path)
+	// A container that has one part of a folder must not get others by a link.
+	v.NoLinks = volumeapi.IsLocal(s.Volume) && volumeapi.FolderOf(s.Volume) != ""
+	return v, checkHostPath(s.Volume.Spec.HostPath)
 }
 
 func (hostPathDriver) TearDown(context.Context, string) error { return nil }

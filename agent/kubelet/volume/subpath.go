@@ -46,6 +46,9 @@ func (m *Manager) SubPath(pod *corev1.Pod, volume container.Volume, name, contai
 		return "", fmt.Errorf("failed to prepare subPath for volumeMount %q of container %q", name, containerName)
 	}
 	defer unix.Close(fd)
+	if opened, _ := os.Readlink("/proc/self/fd/" + strconv.Itoa(fd)); volume.NoLinks && opened != filepath.Join(volume.Path, sub) {
+		return "", fmt.Errorf("subPath %s of container %q leads through a symbolic link: remove the link, or mount its target", sub, containerName)
+	}
 	target := filepath.Join(m.dir(pod.UID), subPathsDir, name, containerName, strconv.Itoa(index))
 	if err := m.bind(fd, target); err != nil {
 		m.cfg.Log.Debug("cannot mount subPath", "pod", pod.Namespace+"/"+pod.Name, "volume", name, "err", err)

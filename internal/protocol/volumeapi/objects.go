@@ -29,6 +29,9 @@ const (
 	// AnnotationChosen is "true" on a PersistentVolume that an administrator prefers to the other volumes that its
 	// claim has had. Undelete sets it.
 	AnnotationChosen = "skiff/chosen"
+	// AnnotationFolder makes a PersistentVolume stand for a folder of the user, which is backed up, but never deleted or
+	// moved. It is an absolute path, or one in the node's data directory.
+	AnnotationFolder = "skiff/folder"
 
 	// maxRecordedClaim is the size in bytes of the largest claim that a Record has whole. Tenants write claims, and
 	// a node keeps one for each volume in its trash.
@@ -44,6 +47,9 @@ func Serves(provisioner string) bool {
 func IsLocal(v *corev1.PersistentVolume) bool {
 	return v.Annotations[volume.AnnDynamicallyProvisioned] == Provisioner
 }
+
+// FolderOf returns the value of AnnotationFolder, "" for a volume that has its own files.
+func FolderOf(v *corev1.PersistentVolume) string { return v.Annotations[AnnotationFolder] }
 
 // IsChosen reports whether the volume, which may be nil, has AnnotationChosen.
 func IsChosen(v *corev1.PersistentVolume) bool {

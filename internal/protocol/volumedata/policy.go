@@ -10,8 +10,11 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"skiff/internal/protocol/volumeapi"
 )
 
 // Prefix comes before the name of a setting in the annotations of a claim. The parameters of a class have none.
@@ -65,6 +68,15 @@ func PolicyOf(parameters, annotations map[string]string) (p Policy, err error) {
 	}
 	p.MaxAge = cmp.Or(p.MaxAge, max(10*time.Minute, 3*p.StandbyInterval))
 	return p, err
+}
+
+// FitTo turns off what a volume cannot have, and says why.
+func (p *Policy) FitTo(v *corev1.PersistentVolume) error {
+	if !p.Standby || volumeapi.FolderOf(v) == "" {
+		return nil
+	}
+	p.Standby, p.Automatic = false, false
+	return fmt.Errorf("it is the folder %s, which cannot have a standby", volumeapi.FolderOf(v))
 }
 
 // set returns what it has expected if the value is invalid.

@@ -68,6 +68,8 @@ type Place struct {
 	Parent string `json:"parent,omitempty"`
 	// Name is that of the volume's directory.
 	Name string `json:"name,omitempty"`
+	// Folder is the volume's volumeapi.AnnotationFolder.
+	Folder string `json:"folder,omitempty"`
 }
 
 // Is reports whether both can be the same directory.
@@ -115,6 +117,8 @@ type Report struct {
 	Copies  []Place `json:"copies"`
 	// Incomplete is true if a disk is missing.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// LacksFolder is true if the request has named a folder, and there is nothing at its path.
+	LacksFolder bool `json:"lacksFolder,omitempty"`
 	// Images changes with the imported images, and is "" without any.
 	Images string `json:"images,omitempty"`
 }

@@ -157,6 +157,11 @@ func (n *nodeRun) restoreMissing(ctx context.Context, v *volume) error {
 	if err != nil || v.status.Last.Generation == generation || v.status.Elsewhere != "" || v.CreationTimestamp.After(n.started) {
 		return err
 	}
+	if folder := volumeapi.FolderOf(v.PersistentVolume); folder != "" { // it outlives an installation, and is newer than its backups
+		if report, err := n.repos.Nodes.Report(ctx, n.node, volumedata.Place{Folder: folder}); !report.LacksFolder {
+			return err
+		}
+	}
 	found, err := n.repos.Find(ctx, volumerepo.Query{Prefix: volumerepo.Volumes, Volume: v.Name})
 	if len(found.Backups) == 0 || found.Backups[len(found.Backups)-1].Time.Before(v.status.Backup.Latest.Time) {
 		n.again(time.Minute) // its disk may still be mounted

@@ -58,6 +58,7 @@ func (r *reconciler) reconcileTransfer(ctx context.Context, v *volume) (time.Dur
 		return wait, err
 	}
 	t := &transfer{reconciler: r, v: v, Transfer: v.status.Transfer}
+	t.To.Folder = volumeapi.FolderOf(v.PersistentVolume)
 	if t.Generation != generation && !t.Empty {
 		return 0, r.setStatus(ctx, v, func(s *volumedata.Status) {
 			s.End(errVoid.Error())

@@ -50,6 +50,7 @@ func (r *reconciler) view(pv *corev1.PersistentVolume) *volume {
 	if v.policy, v.invalid = volumedata.PolicyOf(v.parameters, annotations); pv.Spec.StorageClassName != "" {
 		v.invalid = cmp.Or(v.invalid, missing) // to change a class, people delete it
 	}
+	v.invalid = cmp.Or(v.invalid, v.policy.FitTo(pv))
 	return v
 }
 

@@ -1,0 +1,78 @@
+package localvolume
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"skiff/internal/files/atomicfile"
+	"skiff/internal/protocol/backupjob"
+	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
+	"skiff/internal/restic"
+)
+
+// TestFolderIsNeverLost takes a volume that stands for a folder through everything that destroys other volumes.
+func TestFolderIsNeverLost(t *testing.T) {
+	n, claim := newNode(t, Options{}), &corev1.PersistentVolumeClaim{}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	has := func(pattern, want string) {
+		t.Helper()
+		files, _ := filepath.Glob(filepath.Join(n.cfg.DataDir, "manifests", pattern))
+		if len(files) != 1 {
+			t.Fatalf("%s matches %q", pattern, files)
+		}
+		if got, err := os.ReadFile(files[0]); string(got) != want {
+			t.Fatalf("%s has %q, expected %q: %v", files[0], got, want, err)
+		}
+	}
+	folder := filepath.Join(n.cfg.DataDir, "manifests", "wiki")
+	pv := volumeapi.NewVolume("pv", claim, &corev1.Node{}, filepath.Join(n.dir, name))
+	pv.Annotations[volumeapi.AnnotationFolder] = "manifests/wiki"
+	if _, err := n.Locate(claim, pv); err == nil || !strings.Contains(err.Error(), "is missing") || !n.LacksFolder("manifests/wiki") {
+		t.Fatalf("a pod does not wait for a missing folder: %v", err)
+	}
+	must(os.MkdirAll(folder, 0o700))
+	must(os.WriteFile(filepath.Join(folder, "page"), []byte("new"), 0o600))
+	mounted, err := n.Locate(claim, pv)
+	must(err)
+	if saved, _, err := n.Current(volumeapi.PathOf(pv)); mounted != folder || saved != folder {
+		t.Fatalf("pods get %s, and backups %s: %v", mounted, saved, err)
+	}
+
+	at, tree := volumedata.Place{Area: volumedata.Restores, Name: name, Folder: "manifests/wiki"}, restic.ID{1}
+	fetch := func() {
+		c, err := n.Copy(at, true)
+		must(err)
+		must(n.PrepareFiles(c))
+		must(os.WriteFile(filepath.Join(c.Files(), "page"), []byte("old"), 0o600))
+		must(atomicfile.WriteJSON(c.StateFile(), backupjob.State{Tree: tree}))
+	}
+	fetch()
+	must(n.Discard(t.Context(), volumedata.Discard{Place: at}))
+	has("*/page", "new")
+	fetch()
+	for range 2 {
+		_, err := n.Activate(t.Context(), volumedata.Activation{Place: at, Tree: tree, Record: volumeapi.RecordOf(claim, pv)})
+		must(err)
+	}
+	must(n.Discard(t.Context(), volumedata.Discard{Place: at, Erase: true}))
+
+	must(n.Delete(t.Context(), volumeapi.Deletion{Target: volumeapi.Target{Path: volumeapi.PathOf(pv)}}))
+	if left, _ := Stored(n.cfg.DataDir); len(left) > 0 {
+		t.Fatalf("the node still has %v", left)
+	}
+	_, err = n.Locate(claim, pv)
+	must(err)
+	must(EraseAll(n.cfg.DataDir))
+	has("wiki/page", "old")
+	has(".wiki.replaced-*/page", "new")
+}
