@@ -51,6 +51,7 @@ import (
 	"skiff/server/extensions/crd"
 	"skiff/server/history"
 	"skiff/server/manifests"
+	"skiff/server/manifests/application"
 	"skiff/server/notify"
 	"skiff/server/registry"
 	"skiff/server/registry/admissionregistration"
@@ -228,6 +229,9 @@ func (cp *controlPlane) dashboard(paths map[string]http.Handler, rights *authz.A
 	paths[dashboard.SearchPath] = adminapi.Handler(dashboard.Search{
 		Store: cp.state.Store, Authorizer: rights, Resources: func() map[schema.GroupResource]bool { return cp.api.Registry().Resources() },
 	}.Serve)
+	paths[application.PastedPath] = adminapi.Handler((&application.Paste{
+		Converter: cp.applications, Authorizer: rights, OwnAddresses: len(cp.cfg.LoadBalancerPools) > 0 || cp.cfg.LoadBalancer().Disabled,
+	}).Serve)
 	return page
 }
 

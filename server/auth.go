@@ -24,6 +24,7 @@ import (
 	"skiff/server/controllers/csrapproving"
 	"skiff/server/dashboard"
 	"skiff/server/history"
+	"skiff/server/manifests/application"
 )
 
 // makeCredentials creates this server's certificates, the issuer of tokens, and what decides on both.
@@ -86,7 +87,7 @@ func (cp *controlPlane) authorizer() (*authz.Authorizer, error) {
 		Informers: cp.informers, Client: cp.admin, AlwaysAllowPaths: []string{
 			"/healthz", "/livez", "/readyz", join.AuthoritiesPath, join.ServersPath, handover.BoxPath,
 			// These ask what the user may see.
-			dashboard.HistoryPath, dashboard.SearchPath, health.Path, health.BoxPath, history.Path, history.UsagePath,
+			dashboard.HistoryPath, dashboard.SearchPath, health.Path, health.BoxPath, history.Path, history.UsagePath, application.PastedPath,
 		},
 	})
 }

@@ -44,6 +44,7 @@ import (
 	"skiff/server/extensions/crd"
 	"skiff/server/history"
 	"skiff/server/manifests"
+	"skiff/server/manifests/application"
 	"skiff/server/manifests/folder"
 	"skiff/server/notify"
 	"skiff/server/problems"
@@ -96,8 +97,9 @@ type controlPlane struct {
 	infoChanged, endpointsChanged <-chan struct{}
 
 	// files are the cluster's manifests and chart archives, and folders this server's copies.
-	files   *manifests.Cluster
-	folders *folder.Folder
+	files        *manifests.Cluster
+	folders      *folder.Folder
+	applications *application.Converter
 
 	members *membership.Nodes
 	backup  *backup.Server

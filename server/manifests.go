@@ -16,11 +16,14 @@ import (
 	"skiff/internal/host/mounts"
 	"skiff/internal/kube/apiclient"
 	"skiff/internal/programs"
+	"skiff/internal/protocol/compose"
 	"skiff/internal/protocol/helmchart"
+	"skiff/proxy/lb"
 	"skiff/server/controllers/definitions"
 	"skiff/server/controllers/helm"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/manifests"
+	"skiff/server/manifests/application"
 	"skiff/server/manifests/fileset"
 	"skiff/server/manifests/folder"
 )
@@ -38,13 +41,26 @@ func (cp *controlPlane) makeFiles() (err error) {
 	if files.Metadata, err = metadata.NewForConfig(own); err != nil {
 		return err
 	}
+	cp.applications = &application.Converter{
+		Run: cp.runCompose, Client: files.Client, Server: cp.cfg.NodeName, DataDir: cp.cfg.DataDir, IsServer: files.IsServer, Listeners: lb.Listeners,
+	}
 	cp.folders = folder.New(folder.Config{
 		DataDir: cp.cfg.DataDir, Cluster: cp.state.PKI.ID(), Server: cp.cfg.NodeName, Set: files.Set,
 		SkipManifests: cp.cfg.Disabled.Manifests,
 		Objects:       manifests.ObjectNames, Applied: manifests.AppliedEarlier(files.Client), Logger: slog.Default(),
+		Applications: cp.applications, Try: files.Try,
 	})
-	files.Sync, cp.files = cp.folders.Sync, files
+	files.Sync, files.Confirm, cp.files = cp.folders.Sync, cp.folders.Confirm, files
 	return nil
+}
+
+func (cp *controlPlane) runCompose(ctx context.Context, request compose.Request, read compose.Reader) (*compose.Result, error) {
+	defer memory.ReleaseAfterWork()
+	program, err := programs.OnDemand(cp.cfg.DataDir, programs.Compose)()
+	if err != nil {
+		return nil, err
+	}
+	return compose.Run(ctx, program, request, read)
 }
 
 // runManifests applies the cluster's manifests until ctx ends.

@@ -25,6 +25,7 @@ import (
 	"skiff/agent/kubelet/pod"
 	"skiff/internal/chans"
 	"skiff/internal/files/dirwatch"
+	"skiff/internal/protocol/compose"
 )
 
 // defaultFileCheckFrequency is the same as upstream's default.
@@ -265,6 +266,9 @@ func (s *staticPods) read(name string) (*corev1.Pod, error) {
 	p, err := s.decode(name, data)
 	if err != nil {
 		return nil, err
+	}
+	if compose.Looks(data) {
+		return nil, errors.New("it " + compose.Misplaced)
 	}
 	if p.Kind != "Pod" || p.APIVersion != "v1" {
 		return nil, fmt.Errorf("expected a v1 Pod, got a %s %s", p.APIVersion, p.Kind)

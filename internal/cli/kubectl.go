@@ -14,9 +14,11 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"skiff/internal/files/datadir"
+	"skiff/internal/files/podfile"
 	"skiff/internal/files/safepath"
 	"skiff/internal/host/mounts"
 	"skiff/internal/programs"
+	"skiff/internal/protocol/compose"
 )
 
 func kubectlCommand() *cli.Command {
@@ -37,6 +39,9 @@ func runKubectl(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := refuseCompose(c.Args().Slice()); err != nil {
+		return err
+	}
 	environ := withHome(os.Environ())
 	if needsServerCredentials(c, environ) {
 		if err := checkServerCredentials(c, serverKubeconfig(c)); err != nil {
@@ -49,6 +54,26 @@ func runKubectl(c *cli.Context) error {
 	}
 	err = syscall.Exec(path, append([]string{"kubectl"}, c.Args().Slice()...), kubectlEnvironment(environ, serverKubeconfig(c)))
 	return fmt.Errorf("kubectl: run %s: %w", path, err)
+}
+
+// refuseCompose returns an error if kubectl is to apply a Compose file, of which it would only miss the apiVersion.
+func refuseCompose(args []string) error {
+	if !slices.Contains(args, "apply") && !slices.Contains(args, "create") || slices.Contains(args, "--") {
+		return nil
+	}
+	for i, a := range args {
+		flag, name, joined := strings.Cut(a, "=")
+		if !joined && i+1 < len(args) {
+			name = args[i+1]
+		}
+		if info, err := os.Stat(name); flag != "-f" && flag != "--filename" || err != nil || !info.Mode().IsRegular() { // a pipe can only be read once
+			continue
+		}
+		if text, err := podfile.Read(filepath.Dir(name), filepath.Base(name), compose.MaxFileSize); err == nil && compose.Looks(text) {
+			return fmt.Errorf("kubectl: %s %s", name, compose.Misplaced)
+		}
+	}
+	return nil
 }
 
 // programPath extracts an embedded program and returns its path. For root it is in the data directory, if there

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -13,6 +14,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"skiff/internal/printable"
+	"skiff/internal/protocol/compose"
 	"skiff/server/manifests"
 )
 
@@ -20,7 +22,7 @@ func manifestCommand() *cli.Command {
 	const (
 		list   = "skiff manifest list [-o json]"
 		export = "skiff manifest export NAME\nskiff manifest export --to DIR [--force] [NAME...]"
-		apply  = "skiff manifest apply"
+		apply  = "skiff manifest apply [APPLICATION...]"
 		remove = "skiff manifest remove NAME..."
 	)
 	subcommands := []*cli.Command{
@@ -39,6 +41,8 @@ func manifestCommand() *cli.Command {
 		},
 		{
 			Name: "apply", Usage: "apply the stored files again, which recreates deleted objects", UsageText: apply,
+			Description: `With the folders of Compose applications, this server's copies are converted again and become the cluster's
+version first. An application whose containers can write to its Compose files needs that for each change.`,
 			Flags: adminFlags(), Action: applyManifests,
 		},
 		{
@@ -99,6 +103,7 @@ func writeManifests(w io.Writer, o *manifests.Overview) error {
 	for _, f := range o.Files {
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\n", printable.Text(f.Name), f.Size, f.Server, f.Time.Local().Format("2006-01-02 15:04"), names(f.Copies), names(f.Stale))
 	}
+	writeApplications(table, o.Files)
 	if len(o.LeftBehind) > 0 {
 		fmt.Fprintln(table, "\nLEFT BEHIND\tWAS IN\tBECAUSE")
 	}
@@ -111,15 +116,35 @@ func writeManifests(w io.Writer, o *manifests.Overview) error {
 	return table.Flush()
 }
 
+func writeApplications(table io.Writer, files []manifests.StoredFile) {
+	heading := "\nCOMPOSE APPLICATION\tNAMESPACE\tNODE\tWARNINGS\n"
+	for _, f := range files {
+		if app := f.Application; app != nil {
+			warnings := slices.Clone(app.Warnings)
+			for i := range warnings {
+				warnings[i] = printable.Text(warnings[i])
+			}
+			fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\n", heading, printable.Text(filepath.Dir(f.Name)), app.Namespace, app.Node, cmp.Or(strings.Join(warnings, "\n\t\t\t"), "none"))
+			heading = ""
+		}
+	}
+}
+
 func applyManifests(c *cli.Context) error {
-	if c.Args().Present() {
-		return usagef("skiff manifest apply takes no arguments; to add a file, put it into the folder manifests of a server's data directory")
+	if slices.ContainsFunc(c.Args().Slice(), func(name string) bool {
+		return filepath.IsAbs(name) || !compose.IsFile(name) && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(name))
+	}) {
+		return usagef("skiff manifest apply only takes the names of Compose applications; to add a file, put it into the folder manifests of a server's data directory")
 	}
 	client, err := adminClient(c)
 	if err != nil {
 		return err
 	}
-	if _, err := ask(c.Context, client.Discovery().RESTClient().Put().AbsPath(manifests.Path)); err != nil {
+	request := client.Discovery().RESTClient().Put().AbsPath(manifests.Path)
+	for _, name := range c.Args().Slice() {
+		request.Param("name", name)
+	}
+	if _, err := ask(c.Context, request); err != nil {
 		return apiError("manifest apply", err)
 	}
 	fmt.Fprintln(c.App.Writer, "The manifests are being applied again. `skiff manifest list` shows what fails.")
@@ -136,13 +161,13 @@ func removeManifests(c *cli.Context) error {
 	}
 	request := api.Delete().AbsPath(manifests.Path)
 	for _, name := range c.Args().Slice() {
-		request.Param("name", name)
+		request.Param("name", storedName(o, name))
 	}
 	if _, err := ask(c.Context, request); err != nil {
 		return apiError("manifest remove", err)
 	}
 	for _, name := range c.Args().Slice() {
-		fmt.Fprintf(c.App.Writer, "Removed %s from the cluster.", manifests.FullName(name))
+		fmt.Fprintf(c.App.Writer, "Removed %s from the cluster.", storedName(o, name))
 		if f := findManifest(o, name); f != nil && len(f.Copies)+len(f.Stale) > 0 {
 			fmt.Fprintf(c.App.Writer, " It is still in the folder on %s, and is not used.", strings.Join(slices.Concat(f.Copies, f.Stale), ", "))
 		}
@@ -152,10 +177,19 @@ func removeManifests(c *cli.Context) error {
 	return nil
 }
 
-// findManifest returns nil if there is no such file.
+// findManifest returns nil if there is no such file. An application is also found by its folder.
 func findManifest(o *manifests.Overview, name string) *manifests.StoredFile {
-	if i := slices.IndexFunc(o.Files, func(f manifests.StoredFile) bool { return f.Name == manifests.FullName(name) }); i >= 0 {
+	if i := slices.IndexFunc(o.Files, func(f manifests.StoredFile) bool {
+		return f.Name == manifests.FullName(name) || f.Application != nil && f.Name == manifests.ApplicationName(name)
+	}); i >= 0 {
 		return &o.Files[i]
 	}
 	return nil
+}
+
+func storedName(o *manifests.Overview, name string) string {
+	if f := findManifest(o, name); f != nil {
+		return f.Name
+	}
+	return manifests.FullName(name)
 }

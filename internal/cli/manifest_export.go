@@ -1,19 +1,25 @@
 package cli
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
 	"skiff/internal/files/atomicfile"
+	"skiff/internal/printable"
+	"skiff/internal/protocol/compose"
 	"skiff/server/manifests"
+	"skiff/server/manifests/application"
 )
 
 func exportManifests(c *cli.Context) error {
@@ -50,7 +56,9 @@ func exportManifests(c *cli.Context) error {
 			}
 			return err
 		}
-		if dir == "" {
+		if f.Application != nil {
+			err = exportApplication(c.App.Writer, dir, f, c.Bool("force"), download)
+		} else if dir == "" {
 			err = download(c.App.Writer)
 		} else {
 			err = exportFile(c.App.Writer, dir, f, c.Bool("force"), download)
@@ -60,6 +68,48 @@ func exportManifests(c *cli.Context) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// exportApplication writes the files in its folder that an application was converted from or, without dir, prints its Compose file.
+func exportApplication(out io.Writer, dir string, f manifests.StoredFile, force bool, download func(io.Writer) error) error {
+	var content bytes.Buffer
+	if err := download(&content); err != nil {
+		return err
+	}
+	bundle, err := application.Decode(content.Bytes())
+	if err != nil {
+		return err
+	}
+	if dir == "" {
+		names := append(compose.FileNames(), "")
+		_, err := out.Write(bundle.Files[names[slices.IndexFunc(names, func(name string) bool { return name == "" || bundle.Files[name] != nil })]])
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(bundle.Files)) {
+		if !filepath.IsLocal(name) {
+			fmt.Fprintf(out, "Left out %s, which is outside of the application's folder\n", printable.Text(name))
+			continue
+		}
+		text := bundle.Files[name]
+		file := manifests.StoredFile{Name: filepath.Join(filepath.Dir(f.Name), name), SHA256: fmt.Sprintf("%x", sha256.Sum256(text))}
+		if err := checkNoLinks(filepath.Join(dir, filepath.Dir(f.Name)), filepath.Dir(name)); err != nil {
+			return err
+		}
+		if err := exportFile(out, dir, file, force, func(w io.Writer) error { _, err := w.Write(text); return err }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkNoLinks returns an error if a directory in the folder of an application is behind a link, which a container may have made.
+func checkNoLinks(folder, dir string) error {
+	for ; dir != "."; dir = filepath.Dir(dir) {
+		if _, err := os.Readlink(filepath.Join(folder, dir)); err == nil {
+			return fmt.Errorf("%s is a symbolic link; remove it", filepath.Join(folder, dir))
+		}
+	}
+	return nil
 }
 
 func sumOf(r io.Reader) (string, error) {

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"skiff/internal/host/hostnet"
 	"skiff/proxy/service"
 )
@@ -22,6 +24,11 @@ import (
 // kernel has them. Those of IPv6 and SCTP are missing if it lacks these protocols.
 var socketTables = map[service.Protocol][]string{
 	service.TCP: {"tcp", "tcp6"}, service.UDP: {"udp", "udp6"}, service.SCTP: {"sctp/eps"},
+}
+
+// Listeners is listeners for the name of a protocol in the API.
+func Listeners(protocol string) ([]netip.AddrPort, error) {
+	return listeners(service.PortOf(corev1.Protocol(protocol), 0).Protocol)
 }
 
 // listeners returns the addresses and ports on which programs in this network namespace accept packets of

@@ -23,6 +23,7 @@ import (
 	"skiff/internal/pki"
 	"skiff/internal/protocol/volumedata"
 	"skiff/server/api/adminapi"
+	"skiff/server/manifests/folder"
 	"skiff/store"
 )
 
@@ -215,6 +216,9 @@ func addFiles(all map[string][]byte, dir, name string, parents ...fs.FileInfo) e
 	}
 	// A link to a folder of manifests may lead to a whole repository, and the state has its manifests.
 	if _, err := os.Readlink(path); err == nil && strings.HasPrefix(name, datadir.ManifestsDir+"/") {
+		return nil
+	}
+	if strings.HasPrefix(name, datadir.ManifestsDir+"/") && folder.HasData(dir, name) { // the backups of volumes have that
 		return nil
 	}
 	entries, err := os.ReadDir(path)

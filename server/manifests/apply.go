@@ -42,11 +42,11 @@ const (
 
 // applyLeniently applies a document even if it has unknown fields, as k3s does. ignored then names them.
 func applyLeniently(ctx context.Context, client dynamic.Interface, it *item) (done outcome, ignored, err error) {
-	done, strict := apply(ctx, client, it, metav1.FieldValidationStrict)
+	done, strict := apply(ctx, client, it, metav1.PatchOptions{FieldValidation: metav1.FieldValidationStrict})
 	if !apierrors.IsBadRequest(strict) && !apierrors.IsInvalid(strict) {
 		return done, nil, strict
 	}
-	if done, err = apply(ctx, client, it, metav1.FieldValidationIgnore); err != nil {
+	if done, err = apply(ctx, client, it, metav1.PatchOptions{FieldValidation: metav1.FieldValidationIgnore}); err != nil {
 		return done, nil, strict // a misspelled field often explains the other error
 	}
 	return done, strict, nil
@@ -54,7 +54,8 @@ func applyLeniently(ctx context.Context, client dynamic.Interface, it *item) (do
 
 // apply applies a document like kubectl apply. It removes fields that an earlier version of the
 // document contained and keeps fields that others set.
-func apply(ctx context.Context, client dynamic.Interface, it *item, validation string) (outcome, error) {
+func apply(ctx context.Context, client dynamic.Interface, it *item, options metav1.PatchOptions) (outcome, error) {
+	options.FieldManager = fieldManager
 	want, err := it.object()
 	if err != nil {
 		return unchanged, err
@@ -68,7 +69,7 @@ func apply(ctx context.Context, client dynamic.Interface, it *item, validation s
 			return unchanged, err
 		}
 		annotate(want, annotationCreated, "true")
-		_, err = objects.Create(ctx, want, metav1.CreateOptions{FieldManager: fieldManager, FieldValidation: validation})
+		_, err = objects.Create(ctx, want, metav1.CreateOptions{FieldManager: fieldManager, FieldValidation: options.FieldValidation, DryRun: options.DryRun})
 		return created, err
 	case err != nil:
 		return unchanged, err
@@ -78,11 +79,14 @@ func apply(ctx context.Context, client dynamic.Interface, it *item, validation s
 	if err := annotateApplied(want, it.file, live.GetAnnotations()); err != nil {
 		return unchanged, err
 	}
+	if err := keepVolume(it, want, live); err != nil {
+		return unchanged, err
+	}
 	kind, patch, err := threeWayPatch(it.gvk, want, live)
 	if err != nil || string(patch) == "{}" {
 		return unchanged, err
 	}
-	now, err := objects.Patch(ctx, it.identity.name, kind, patch, metav1.PatchOptions{FieldManager: fieldManager, FieldValidation: validation})
+	now, err := objects.Patch(ctx, it.identity.name, kind, patch, options)
 	if err != nil || now.GetResourceVersion() == live.GetResourceVersion() { // the patch had no effect
 		return unchanged, err
 	}

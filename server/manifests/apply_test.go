@@ -26,7 +26,7 @@ func applyText(t *testing.T, s *script, text string) (outcome, *unstructured.Uns
 	if err != nil {
 		t.Fatal(err)
 	}
-	done, err := apply(t.Context(), s.Dynamic, it, metav1.FieldValidationStrict)
+	done, err := apply(t.Context(), s.Dynamic, it, metav1.PatchOptions{FieldValidation: metav1.FieldValidationStrict})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,5 +33,5 @@ hello | greeting | hello.yaml
 left: Namespace hello of hello.yaml: everything in it would be deleted
 `))
 	ar.Files = append(ar.Files, txtar.File{Name: "hello.yaml", Data: yamlBlock.FindSubmatch(page)[1]})
-	synctest.Test(t, func(t *testing.T) { runScript(t, ar) })
+	synctest.Test(t, func(t *testing.T) { runScript(t, ar, "") })
 }

@@ -56,7 +56,9 @@ func parse(data []byte) ([]document, error) {
 	var list []document
 	for i, text := range texts {
 		found, err := objectsOf(text.json)
-		if err != nil {
+		if errors.Is(err, errCompose) {
+			return nil, err
+		} else if err != nil {
 			return nil, fmt.Errorf("document %d, from line %d: %w", i+1, text.line, err)
 		}
 		for _, d := range found {
@@ -151,6 +153,8 @@ func objectsOf(text []byte) ([]document, error) {
 	}
 	d := document{gvk: u.GroupVersionKind(), namespace: u.GetNamespace(), name: u.GetName(), json: text}
 	switch {
+	case isCompose(u):
+		return nil, errCompose
 	case u.GetAPIVersion() == "":
 		return nil, errors.New("has no apiVersion")
 	case u.GetKind() == "":

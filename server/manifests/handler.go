@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path"
 	"strconv"
 	"strings"
 
@@ -15,14 +16,16 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
 
+	"skiff/internal/protocol/compose"
 	"skiff/server/api/adminapi"
 	"skiff/server/manifests/fileset"
 )
 
 const (
 	// Path is where administrators get an Overview (GET), get the content of the file in the parameter "name"
-	// (POST), remove the files in it (DELETE), and have all files applied again (PUT). Content needs more than
-	// GET, because roles that only monitor a cluster often have that for all paths, and manifests contain Secrets.
+	// (POST), remove the files in it (DELETE), and have all files applied again, after storing this server's
+	// copies of the applications in it (PUT). Content needs more than GET,
+	// because roles that only monitor a cluster often have that for all paths, and manifests contain Secrets.
 	Path = "/skiff/v1/manifests"
 	// StaticPath is the prefix of the files of the folder static, as in k3s.
 	StaticPath = "/" + fileset.Static
@@ -39,6 +42,8 @@ type Cluster struct {
 	IsServer func(name string) bool
 	// Sync stores the changes in this server's folders.
 	Sync func(context.Context) error
+	// Confirm stores this server's copy of an application.
+	Confirm func(ctx context.Context, name string) error
 }
 
 // ServeHTTP serves Path and StaticPath.
@@ -58,7 +63,7 @@ func (c *Cluster) serve(w http.ResponseWriter, r *http.Request) error {
 	case r.Method == http.MethodPost:
 		return c.send(ctx, w, FullName(r.URL.Query().Get("name")))
 	case r.Method == http.MethodPut:
-		return c.Set.Touch(ctx)
+		return c.reapply(ctx, r.URL.Query()["name"])
 	case r.Method == http.MethodDelete:
 		return c.remove(ctx, r.URL.Query()["name"])
 	case r.Method == http.MethodGet:
@@ -71,6 +76,26 @@ func (c *Cluster) serve(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 	return adminapi.ErrMethod(r)
+}
+
+func (c *Cluster) reapply(ctx context.Context, applications []string) error {
+	for _, name := range applications {
+		err := c.Confirm(ctx, ApplicationName(name))
+		if _, refused := errors.AsType[*compose.Refusal](err); refused {
+			return apierrors.NewBadRequest(err.Error())
+		} else if err != nil {
+			return err
+		}
+	}
+	return c.Set.Touch(ctx)
+}
+
+// ApplicationName returns the name in the set of an application, given its folder or its Compose file.
+func ApplicationName(name string) string {
+	if name = path.Clean(FullName(name)); compose.IsFile(name) {
+		name = path.Dir(name)
+	}
+	return fileset.ApplicationName(name)
 }
 
 // Forget deletes the report and the unfinished upload of a server that was removed from the cluster. Its files stay.

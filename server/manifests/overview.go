@@ -33,6 +33,8 @@ type StoredFile struct {
 	// Copies are the servers that have this version in their folders, Stale those that have another one.
 	Copies []string `json:"copies,omitempty"`
 	Stale  []string `json:"stale,omitempty"`
+	// Application is set for a Compose application. Its content is an application.Bundle.
+	Application *fileset.App `json:"application,omitempty"`
 }
 
 // LeftObject is an object that is in no file any more, and was not deleted.
@@ -64,7 +66,7 @@ func (c *Cluster) overview(ctx context.Context, unsynced error) (*Overview, erro
 }
 
 func (c *Cluster) describe(f *fileset.File) StoredFile {
-	d := StoredFile{Name: f.Name, Size: f.Size, SHA256: f.Sum, Server: f.Server, Time: f.Time}
+	d := StoredFile{Name: f.Name, Size: f.Size, SHA256: f.Digest(), Server: f.Server, Time: f.Time, Application: f.App}
 	for _, server := range slices.Sorted(maps.Keys(f.Copies)) {
 		switch sum := f.Copies[server]; {
 		case !c.IsServer(server) || sum == fileset.Missing:
@@ -129,6 +131,11 @@ func copyProblems(files fileset.Files, server, dataDir string, isLegacy func(str
 			list = append(list, fileset.Problem{
 				What: fmt.Sprintf("%s has a stale copy of %s, which is not used: the cluster's version is from %s", server, title, f.Server),
 				Do:   fmt.Sprintf("on %s, update it with `skiff manifest export --force --to %s %s`; if this copy is the right one, edit it (a comment is enough)", server, dataDir, shortName(f.Name)),
+			})
+		case fileset.IsApplication(f.Name):
+			list = append(list, fileset.Problem{
+				What: fmt.Sprintf("%s has a copy of %s, which is not used: the cluster does not have it any more", server, title),
+				Do:   fmt.Sprintf("on %s, delete the Compose file in %s, or use it with `skiff manifest apply %s`", server, filepath.Dir(path), filepath.Dir(shortName(f.Name))),
 			})
 		default:
 			list = append(list, fileset.Problem{

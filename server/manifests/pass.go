@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"skiff/internal/kube/prune"
+	"skiff/server/manifests/application"
 	"skiff/server/manifests/fileset"
 )
 
@@ -80,6 +81,13 @@ func (p *syncState) read(ctx context.Context) (files []file, err error) {
 			text := bytes.NewBuffer(make([]byte, 0, f.Size))
 			if err := p.Set.Copy(ctx, text, f); err != nil {
 				return nil, err
+			}
+			if f.App != nil {
+				bundle, err := application.Decode(text.Bytes())
+				if err != nil {
+					return nil, fmt.Errorf("read the stored file %s: %w", f.Name, err)
+				}
+				text = bytes.NewBufferString(bundle.Objects)
 			}
 			files = append(files, file{name, text.Bytes()})
 		}

@@ -40,7 +40,7 @@ func summarize(problems []problem, files fileset.Files, reports map[string]files
 	var list []fileset.Problem
 	for _, name := range slices.Sorted(maps.Keys(first))[:min(len(first), fileset.MaxProblems)] {
 		f := files.Get(fileset.Manifests + name)
-		do := fmt.Sprintf("correct %s on %s, or on another server", filepath.Join(reports[f.Server].DataDir, f.Name), f.Server)
+		do := fmt.Sprintf("correct %s on %s, or on another server", pathOf(reports[f.Server].DataDir, f), f.Server)
 		if !f.Stored() {
 			do = "it was removed; delete that object with kubectl"
 		}
@@ -50,6 +50,14 @@ func summarize(problems []problem, files fileset.Files, reports map[string]files
 		return nil
 	}
 	return &list
+}
+
+// pathOf returns where a server has a file, or the folder of an application.
+func pathOf(dataDir string, f *fileset.File) string {
+	if f.App != nil {
+		return filepath.Join(dataDir, filepath.Dir(f.Name))
+	}
+	return filepath.Join(dataDir, f.Name)
 }
 
 func incomplete(f *fileset.File) string { return fileset.Title(f.Name) + " is not applied completely" }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,6 +32,7 @@ import (
 
 	"skiff/internal/kube/apiclient"
 	"skiff/internal/kube/informers"
+	"skiff/internal/programs/compose/composetest"
 	"skiff/server/admission"
 	"skiff/server/admission/lifecycle"
 	"skiff/server/api"
@@ -61,6 +63,8 @@ import (
 //	leave                    remove the server from the cluster
 //	unstore NAME             skiff manifest remove
 //	reapply                  skiff manifest apply
+//	confirm NAME             skiff manifest apply NAME
+//	conversions N            check how often the converter has run since the last time
 //	list FILE                compare the result of skiff manifest list
 //	create|patch|annotate|delete RESOURCE [NS/]NAME [JSON]    act as another client
 //	own RESOURCE NS/NAME RESOURCE NAME    make the second object the controller of the first
@@ -72,8 +76,9 @@ import (
 //
 // The flag -update rewrites the files of expect, list and log.
 func TestScripts(t *testing.T) {
+	converter := composetest.Program(t)
 	controllertest.Each(t, "testdata", func(t *testing.T, ar *txtar.Archive) {
-		synctest.Test(t, func(t *testing.T) { runScript(t, ar) })
+		synctest.Test(t, func(t *testing.T) { runScript(t, ar, converter) })
 	})
 }
 
@@ -97,6 +102,10 @@ type script struct {
 	changed    atomic.Pointer[chan struct{}]
 	backup     []store.Item
 	failing    failingStore
+
+	folders     map[string]*folder.Folder
+	converter   string
+	conversions atomic.Int32
 }
 
 // syncBuffer is a buffer that is safe for concurrent use.
@@ -139,7 +148,7 @@ func newScript(t *testing.T, ar *txtar.Archive) *script {
 	namespaces := informers.New(s.Client, informers.Options{}).Namespaces().Lister() // never started, so that admission asks the API server
 	s.api, _ = crdtest.NewServer(t, api.Config{
 		Store:     s.store,
-		Resources: builtin.Resources(builtin.Deps{Core: core.Deps{}}),
+		Resources: builtin.Resources(builtin.Deps{Core: core.Deps{ServiceCIDRs: []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}}}),
 		Admission: admission.Chain{lifecycle.New(namespaces, func(ctx context.Context, name string) (*corev1.Namespace, error) {
 			return s.Client.CoreV1().Namespaces().Get(ctx, name, metav1.GetOptions{})
 		}, clock.RealClock{})},
@@ -152,8 +161,9 @@ func newScript(t *testing.T, ar *txtar.Archive) *script {
 	return s
 }
 
-func runScript(t *testing.T, ar *txtar.Archive) {
+func runScript(t *testing.T, ar *txtar.Archive, converter string) {
 	s := newScript(t, ar)
+	s.converter, s.folders = converter, map[string]*folder.Folder{}
 	defer s.stopAll()
 	for n, line := range strings.Split(string(ar.Comment), "\n") {
 		line = strings.TrimSpace(line)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,9 +15,11 @@ import (
 
 	"k8s.io/utils/clock"
 
+	"skiff/internal/protocol/compose"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/reconcile/controllertest"
 	"skiff/server/controllers/reconcile/events"
+	"skiff/server/manifests/application"
 	"skiff/server/manifests/fileset"
 	"skiff/server/manifests/folder"
 	"skiff/store"
@@ -59,6 +62,12 @@ func (s *script) serverCommand(cmd, arg string) error {
 	case "reapply":
 		_, err := s.request(http.MethodPut, Path)
 		return err
+	case "confirm":
+		return s.folders[s.server].Confirm(s.t.Context(), ApplicationName(arg))
+	case "conversions":
+		if n := fmt.Sprint(s.conversions.Swap(0)); n != arg {
+			return fmt.Errorf("there were %s", n)
+		}
 	case "list":
 		got, err := s.list()
 		if err != nil {
@@ -108,13 +117,25 @@ func (s *script) background(f func(context.Context)) (stop func()) {
 }
 
 func (s *script) start() {
-	s.running[s.server] = s.background(folder.New(folder.Config{
+	s.folders[s.server] = folder.New(folder.Config{
+		Applications: &application.Converter{Run: s.convert, Client: s.Client, Server: s.server, DataDir: s.path(), IsServer: s.IsServer, Listeners: listeners}, Try: s.Try,
 		DataDir: s.path(), Cluster: s.cluster, Server: s.server, Set: s.Set, Objects: ObjectNames, Applied: AppliedEarlier(s.Client), Logger: s.log,
 		Watch: func([]string) (<-chan struct{}, func(), error) { return *s.changed.Load(), func() {}, nil },
-	}).Run)
+	})
+	s.running[s.server] = s.background(s.folders[s.server].Run)
 	if len(s.running) == 1 {
 		s.stopLeader = s.background(s.lead)
 	}
+}
+
+func (s *script) convert(ctx context.Context, request compose.Request, read compose.Reader) (*compose.Result, error) {
+	s.conversions.Add(1)
+	return compose.Run(ctx, s.converter, request, read)
+}
+
+// listeners are those of a box with sshd and systemd-resolved.
+func listeners(string) ([]netip.AddrPort, error) {
+	return []netip.AddrPort{netip.MustParseAddrPort("[::]:22"), netip.MustParseAddrPort("127.0.0.53:53")}, nil
 }
 
 func (s *script) lead(ctx context.Context) {

@@ -1,8 +1,10 @@
 package apps
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,6 +29,8 @@ const patience = 4 * time.Minute
 //
 //	image NAME...              import images (see package images)
 //	kubectl ARGS...            the built-in kubectl, as administrator
+//	compose NAME               copy that directory to $MANIFESTS, and wait until its services are ready; from
+//	                           then on, kubectl works in its namespace
 //	survives REGEXP COMMAND... the command prints a match of REGEXP now, after the deletion of all
 //	                           pods, after a restart and a crash of the server, and after a power
 //	                           failure; each time, all pods get ready
@@ -44,7 +48,7 @@ func TestApps(t *testing.T) {
 			b.start()
 			commands := script.Commands()
 			for name, command := range map[string]func(*testscript.TestScript, []string){
-				"image": b.image, "kubectl": b.kubectl, "survives": b.survives, "restores": b.restores, "uninstall": b.uninstall, "until": until,
+				"image": b.image, "compose": b.compose, "kubectl": b.kubectl, "survives": b.survives, "restores": b.restores, "uninstall": b.uninstall, "until": until,
 			} {
 				commands[name] = func(ts *testscript.TestScript, neg bool, args []string) {
 					if neg || len(args) == 0 {
@@ -89,15 +93,28 @@ func (b *box) start() {
 	b.Start("--backup-to", filepath.Join(b.Dir, "nas"), "--volume-backup-interval", "0")
 }
 
-// setup puts a kubectl into the script's PATH that runs on the box, so that all commands can use it.
+// setup puts a kubectl, a skiff and a curl into the script's PATH that run on the box, so that all commands can use them.
 func (b *box) setup(e *testscript.Env) error {
-	wrapper := fmt.Sprintf("#!/bin/sh\nHOME='%s/home' SKIFF_CONFIG='%s' exec nsenter --net=/run/netns/%s '%s' kubectl \"$@\"\n", b.Dir, b.ConfigFile, b.Name, b.Binary)
 	bin := filepath.Join(b.Dir, "bin")
-	if err := os.MkdirAll(bin, 0o755); err != nil {
-		return err
+	curl, err := exec.LookPath("curl")
+	err = errors.Join(err, os.MkdirAll(bin, 0o755))
+	for name, command := range map[string]string{"skiff": b.Binary, "kubectl": b.Binary + " kubectl ${NAMESPACE:+-n $NAMESPACE}", "curl": curl + " -m 60"} {
+		wrapper := fmt.Sprintf("#!/bin/sh\nHOME='%s/home' SKIFF_CONFIG='%s' exec nsenter --net=/run/netns/%s %s \"$@\"\n", b.Dir, b.ConfigFile, b.Name, command)
+		err = errors.Join(err, os.WriteFile(filepath.Join(bin, name), []byte(wrapper), 0o755))
 	}
 	e.Setenv("PATH", bin+string(os.PathListSeparator)+e.Getenv("PATH"))
-	return os.WriteFile(filepath.Join(bin, "kubectl"), []byte(wrapper), 0o755)
+	e.Setenv("MANIFESTS", filepath.Join(b.DataDir, "manifests"))
+	return err
+}
+
+func (b *box) compose(ts *testscript.TestScript, args []string) {
+	ts.Check(ts.Exec("cp", "-a", args[0], ts.Getenv("MANIFESTS")))
+	ts.Check(ts.Exec("skiff", "manifest", "list", "-o", "json"))
+	if !strings.Contains(ts.ReadFile("stdout"), `"application"`) {
+		ts.Fatalf("the application was not stored")
+	}
+	ts.Setenv("NAMESPACE", args[0])
+	b.await(ts, []string{"^pod/", "kubectl", "get", "pods", "-o", "name"})
 }
 
 func (b *box) image(ts *testscript.TestScript, args []string) {

@@ -7,5 +7,5 @@
 // Without SKIFF_APPS, which make sets, the tests run only two small ones. Each script in testdata
 // installs one application, writes data through the application's own protocol, and checks that the
 // data survives the pod, the server and a power failure, and that an upgrade and an uninstallation
-// work. Package images builds the images.
+// work. Those named compose-* run a Compose file from the manifests folder instead. Package images builds the images.
 package apps

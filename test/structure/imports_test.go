@@ -162,7 +162,7 @@ var rules = []rule{
 		"server/encryption", "server/extensions/crd", "server/registry/...", "store/..."}, access...), "a seed has objects as a server would have stored them, but no server runs"},
 	{"server/backup/nsrestore", []string{"server/backup", "server/encryption", "server/registry", "store", "store/fsm"}, "an archive has objects as the store had them"},
 	{"server/backup/volumerepo", append([]string{"server/backup"}, access...), "the data of volumes goes where the archives do"},
-	{"server/backup", []string{"server/api/adminapi", "internal/pki", "store", "store/cluster", "store/fsm"}, "a backup contains a server's identities, files and state"},
+	{"server/backup", []string{"server/api/adminapi", "server/manifests/folder", "internal/pki", "store", "store/cluster", "store/fsm"}, "a backup contains a server's identities, files and state, but not the data of applications"},
 	{"server/problems", []string{"server/api/adminapi", "server/history", "server/registry", "store", "store/records", "internal/kube/nodeutil"},
 		"the engine reads informers and this server's state; other components tell it their problems"},
 	{"server/problems/rules", []string{"store", "internal/kube/nodeutil"}, "a rule is a function of a snapshot"},
@@ -183,7 +183,7 @@ var rules = []rule{
 		"a controller accesses the cluster only through the API, so that it can run on any server"},
 	{"server/manifests", append([]string{"server/api/adminapi", "server/manifests/...", "server/controllers/reconcile/..."}, access...), "manifests are only applied through the API, like by a user"},
 	{"server/manifests/fileset", []string{"store"}, "the files are in the store, outside of the API, so that only administrators can write them"},
-	{"server/manifests/folder", []string{"server/manifests/fileset", "store"}, "a server compares files, and does not apply them"},
+	{"server/manifests/folder", []string{"server/manifests/application", "server/manifests/fileset", "store"}, "a server compares files, and does not apply them"},
 
 	{"test", []string{"store/...", "server/...", "agent/...", "runtime/...", "proxy/...", "scheduler/...", "internal/...", "test/..."}, "tests may import everything"},
 }

@@ -48,7 +48,7 @@ func (find Lookup) Top(ref health.Object, o metav1.Object) (top health.Object, a
 	return ref, cmp.Or(name, ref.Name)
 }
 
-// Source returns "Helm release" or "Manifest" with its name, if one of these has created the object.
+// Source returns "Helm release", "Compose" or "Manifest" with its name, if one of these has created the object.
 func Source(o metav1.Object) (kind, name string) {
 	notes := o.GetAnnotations()
 	if _, mirror := notes[corev1.MirrorPodAnnotationKey]; mirror { // a node can create these in any namespace
@@ -58,6 +58,9 @@ func Source(o metav1.Object) (kind, name string) {
 		return "Helm release", name
 	}
 	file := notes["skiff/manifest"]
+	if path.Base(file) == "compose.yaml" && isName(path.Base(path.Dir(file))) || notes["skiff/pasted-compose"] != "" {
+		return "Compose", o.GetNamespace()
+	}
 	if name := strings.ReplaceAll(strings.TrimSuffix(file, path.Ext(file)), "/", "-"); isName(name) {
 		return "Manifest", name
 	}

@@ -69,6 +69,11 @@ func (r *Rights) Lists(group, resource, namespace string) bool {
 	return r.ask(question{verb: "list", group: group, resource: resource, namespace: namespace})
 }
 
+// Creates reports whether the user may create objects of a resource in a namespace.
+func (r *Rights) Creates(group, resource, namespace string) bool {
+	return r.ask(question{verb: "create", group: group, resource: resource, namespace: namespace})
+}
+
 // ReadsLogs reports whether the user may read those of all pods in a namespace.
 func (r *Rights) ReadsLogs(namespace string) bool {
 	return r.ask(question{verb: "get", resource: "pods", subresource: "log", namespace: namespace})

@@ -65,7 +65,7 @@ func (s Set) Put(ctx context.Context, f *File, v Version, content io.Reader) err
 			return fmt.Errorf("store %s: %w", f.Name, err)
 		}
 	}
-	if hex.EncodeToString(hash.Sum(nil)) != v.Sum {
+	if hex.EncodeToString(hash.Sum(nil)) != v.Digest() {
 		return fmt.Errorf("store %s: %w", f.Name, ErrChanged)
 	}
 	next := f.withCopy(v.Server, v.Sum)

@@ -15,11 +15,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"skiff/internal/files/datadir"
+	"skiff/internal/protocol/compose"
 	"skiff/store"
 )
 
@@ -48,6 +50,43 @@ type Version struct {
 	// Server is where it came from, and Time when. Clocks may be wrong, so nothing depends on Time.
 	Server string    `json:"server,omitempty"`
 	Time   time.Time `json:"time,omitzero"`
+	// App is set for a Compose application. Sum is then that of its inputs.
+	App *App `json:"app,omitempty"`
+}
+
+// App describes a version of a Compose application.
+type App struct {
+	Namespace string `json:"namespace"`
+	// Node is the server that has its data and its ports, and Dir its folder there.
+	Node  string         `json:"node"`
+	Dir   string         `json:"dir"`
+	Ports []compose.Port `json:"ports,omitempty"`
+	// Inputs are the files that the Compose files name, and Folders the directories that are volumes. They are relative to
+	// Dir, unless they are outside of it.
+	Inputs  []string `json:"inputs,omitempty"`
+	Folders []string `json:"folders,omitempty"`
+	// Exposed means that its containers can write to a file that it is converted from.
+	Exposed  bool     `json:"exposed,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+	// Digest is the SHA-256 hash of the content.
+	Digest string `json:"digest"`
+}
+
+// ApplicationName returns the name of the application in a folder, whatever its Compose file is called.
+func ApplicationName(dir string) string { return dir + "/compose.yaml" }
+
+// IsApplication reports whether a name is a result of ApplicationName for a subfolder of the manifests.
+func IsApplication(name string) bool {
+	dir := path.Dir(name)
+	return strings.HasPrefix(dir, Manifests) && name == ApplicationName(dir)
+}
+
+// Digest returns the SHA-256 hash of the content.
+func (v Version) Digest() string {
+	if v.App != nil {
+		return v.App.Digest
+	}
+	return v.Sum
 }
 
 // File is what the cluster knows about a name.
@@ -59,6 +98,8 @@ type File struct {
 	Blob string `json:"blob,omitempty"`
 	// Removed is remembered for good, so that a copy on a server that returns does not undo it.
 	Removed bool `json:"removed,omitempty"`
+	// Guarded means that containers may have written to an application's Compose files. It outlasts a removal.
+	Guarded bool `json:"guarded,omitempty"`
 	// Earlier are the sums of the last versions before this one.
 	Earlier []string `json:"earlier,omitempty"`
 	// Copies has the sum of each server's copy, or Missing.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 
 	"skiff/store"
@@ -32,7 +33,9 @@ const MaxProblems = 100
 
 // Title returns how messages call a file, such as "the manifest apps/web.yaml".
 func Title(name string) string {
-	if short, ok := strings.CutPrefix(name, Manifests); ok {
+	if short, ok := strings.CutPrefix(name, Manifests); IsApplication(name) {
+		return "the Compose application " + path.Dir(short)
+	} else if ok {
 		return "the manifest " + short
 	}
 	return "the file " + name

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"skiff/server/manifests/application"
 	"skiff/server/manifests/fileset"
 )
 
@@ -27,6 +28,9 @@ func (c change) order() int {
 
 // inspect returns nil if it rejects the file.
 func (p *pass) inspect(ctx context.Context, name string) (*change, error) {
+	if fileset.IsApplication(name) {
+		return &change{name: name}, nil
+	}
 	if !isManifest(name) {
 		if p.scan.files[name].size == 0 && p.files.Get(name).Stored() {
 			p.reject(name, "is empty")
@@ -76,6 +80,10 @@ func (p *pass) storedObjects(ctx context.Context, name string) ([]string, error)
 	if err := p.cfg.Set.Copy(ctx, &text, p.files.Get(name)); err != nil {
 		return nil, err
 	}
+	if p.files.Get(name).App != nil {
+		bundle, _ := application.Decode(text.Bytes())
+		text = *bytes.NewBufferString(bundle.Objects)
+	}
 	objects, _ := p.cfg.Objects(text.Bytes()) // it was valid when it was stored
 	return objects, nil
 }
@@ -121,15 +129,8 @@ func Mentions(text []byte, name string) bool {
 }
 
 func (p *pass) store(ctx context.Context, c change) error {
-	local, file := p.scan.files[c.name], p.files.Get(c.name)
-	total := local.size - file.Size
-	for _, f := range p.files {
-		total += f.Size
-	}
-	if total > maxTotal {
-		p.problem(fileset.Title(c.name)+" cannot be stored", fmt.Sprintf("the cluster's files would exceed %d MiB", maxTotal>>20), "make room with `skiff manifest remove`")
-		p.retryAfter(pollInterval)
-		return nil
+	if fileset.IsApplication(c.name) {
+		return p.storeApplication(ctx, c.name)
 	}
 	if p.postpones(c) {
 		return nil
@@ -142,10 +143,28 @@ func (p *pass) store(ctx context.Context, c change) error {
 	// Otherwise, a power cut could bring the old content back, which would look like another change. Not
 	// all file systems can do this.
 	_ = f.Sync()
-	if err := p.cfg.Set.Put(ctx, file, fileset.Version{Sum: local.sum, Size: local.size, Server: p.cfg.Server, Time: time.Now().UTC()}, f); err != nil {
-		return err
+	local := p.scan.files[c.name]
+	_, err = p.put(ctx, c.name, fileset.Version{Sum: local.sum, Size: local.size}, f)
+	return err
+}
+
+// put makes this server's copy the cluster's version, if there is room for it.
+func (p *pass) put(ctx context.Context, name string, v fileset.Version, content io.Reader) (stored bool, err error) {
+	file := p.files.Get(name)
+	total := v.Size - file.Size
+	for _, f := range p.files {
+		total += f.Size
 	}
-	p.remember(c.name)
-	p.cfg.Logger.Info("file stored in the cluster", "file", c.name)
-	return nil
+	if total > maxTotal {
+		p.problem(fileset.Title(name)+" cannot be stored", fmt.Sprintf("the cluster's files would exceed %d MiB", maxTotal>>20), "make room with `skiff manifest remove`")
+		p.retryAfter(pollInterval)
+		return false, nil
+	}
+	v.Server, v.Time = p.cfg.Server, time.Now().UTC()
+	if err := p.cfg.Set.Put(ctx, file, v, content); err != nil {
+		return false, err
+	}
+	p.remember(name)
+	p.cfg.Logger.Info("file stored in the cluster", "file", name)
+	return true, nil
 }

@@ -11,8 +11,11 @@
 //	                  ├─► changed, new, moved, removed ─► the set, then the memory
 //	memory (on disk) ─┘
 //
-// A server without a memory only adds files of which the cluster has never heard. Nothing is ever written
+// A server without a memory only adds files of which the cluster has never heard. No file is ever written
 // into the folders.
+//
+// A subfolder with a Compose file counts as one file, whose sum is that of the files that it is converted from. Nothing
+// else in it is looked at.
 package folder
 
 import (
@@ -29,6 +32,7 @@ import (
 
 	"skiff/internal/files/datadir"
 	"skiff/internal/files/dirwatch"
+	"skiff/server/manifests/application"
 	"skiff/server/manifests/fileset"
 	"skiff/store"
 )
@@ -45,7 +49,10 @@ type Config struct {
 	Objects func(manifest []byte) ([]string, error)
 	// Applied returns the files that an earlier version of Skiff has applied, each with the server that it was on.
 	Applied func(context.Context) (map[string]string, error)
-	Logger  *slog.Logger
+	// Applications converts Compose files, and Try returns an error if the API server would reject their objects.
+	Applications *application.Converter
+	Try          func(ctx context.Context, name string, objects []byte) error
+	Logger       *slog.Logger
 	// Watch replaces inotify in tests. The channel is ready after the first change in one of the directories.
 	Watch func(dirs []string) (changed <-chan struct{}, stop func(), err error)
 }
@@ -77,6 +84,9 @@ type Folder struct {
 	// missing contains the files that disappeared at lostAt, or before.
 	missing map[string]bool
 	lostAt  time.Time
+	// conversions are those of the applications that are not stored, and arrived the new folders of the last pass.
+	conversions map[string]conversion
+	arrived     map[string]arrival
 	// logged contains the warnings of the last pass.
 	logged map[fileset.Problem]bool
 }
@@ -86,14 +96,14 @@ func New(cfg Config) *Folder {
 	if cfg.Watch == nil {
 		cfg.Watch = watch
 	}
-	f, owner := &Folder{cfg: cfg, written: map[string]stamp{}}, cfg.Cluster+"/"+cfg.Server
+	f, owner := &Folder{cfg: cfg, written: map[string]stamp{}, conversions: map[string]conversion{}}, cfg.Cluster+"/"+cfg.Server
 	m, ok := loadMemory(cfg.DataDir, owner)
 	if ok {
 		f.memory, f.saved = m, m.clone()
 	}
 	f.makeRoots()
 	if !ok {
-		f.scanned = scanFolders(cfg.DataDir, nil)
+		f.scanned = scanFolders(cfg.DataDir, memory{Apps: m.Apps}, nil)
 		f.memory = newMemory(f.scanned, true)
 	}
 	f.memory.Owner = owner
@@ -173,7 +183,7 @@ func (f *Folder) watched() (dirs []string, poll bool) {
 }
 
 func (f *Folder) ignores(name string, s *scan) bool {
-	return f.cfg.SkipManifests && isManifest(name) || s.skips(name)
+	return f.cfg.SkipManifests && isManifest(name) || s.skips(name) || s.isData(name)
 }
 
 // Sync stores the changes in the folders now, so that a reader of the set does not miss a file that was just copied.
@@ -186,12 +196,18 @@ func (f *Folder) Sync(ctx context.Context) error {
 func (f *Folder) sync(ctx context.Context) (time.Duration, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.syncWith(ctx, &pass{Folder: f})
+}
+
+func (f *Folder) rescan() { f.scanned = scanFolders(f.cfg.DataDir, f.memory, f.scanned) }
+
+func (f *Folder) syncWith(ctx context.Context, p *pass) (time.Duration, error) {
 	f.makeRoots()
-	f.scanned = scanFolders(f.cfg.DataDir, f.scanned)
+	f.rescan()
 	if f.settled && f.scanned.equal(f.synced) {
 		return 0, nil
 	}
-	p := &pass{Folder: f, scan: f.scanned}
+	p.scan, p.arriving = f.scanned, map[string]arrival{}
 	err := p.run(ctx)
 	if !f.memory.equal(f.saved) {
 		if failed := f.memory.save(f.cfg.DataDir); failed != nil {

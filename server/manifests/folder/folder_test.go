@@ -32,7 +32,7 @@ func TestWatch(t *testing.T) {
 		write("linked/c.yaml"),
 		func() error { return os.Rename(path("manifests"), path("moved")) },
 	} {
-		changed, stop, err := watch(slices.Collect(maps.Keys(scanFolders(dir, nil).watch)))
+		changed, stop, err := watch(slices.Collect(maps.Keys(scanFolders(dir, memory{}, nil).watch)))
 		if err == nil {
 			err = change()
 		}

@@ -69,11 +69,13 @@ func (p *pass) handleGone(ctx context.Context, name string) error {
 		}
 		return nil
 	case moved && (intact || isManifest(name)) && p.files.Get(to).Sum == was.Sum:
-	case was.Missing || !intact || p.scan.emptied(name):
+	case moved && file.App != nil: // the new one has been refused
+		return nil
+	case was.Missing || !intact || file.Guarded && p.scan.appOf(name) != "" || p.scan.emptied(name):
 		if !was.Missing {
 			p.cfg.Logger.Warn("the folder of a file is empty, missing or replaced, so the file stays in the cluster; `skiff manifest remove` removes it", "file", name)
 		}
-		p.memory.Files[name] = seen{Sum: was.Sum, Missing: true}
+		p.memory.Files[name] = seen{Sum: was.Sum, Inputs: was.Inputs, Missing: true}
 		return p.cfg.Set.SetCopy(ctx, file, server, fileset.Missing)
 	case left > 0:
 		p.retryAfter(left)

@@ -7,6 +7,7 @@ import (
 
 	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/datadir"
+	"skiff/server/manifests/fileset"
 )
 
 // memory is what a server saw in its folders last time. It is on the server's disk, with the files,
@@ -16,6 +17,8 @@ type memory struct {
 	Owner string           `json:"owner"`
 	Files map[string]seen  `json:"files"`
 	Dirs  map[string]dirID `json:"dirs"`
+	// Apps are the folders that are, or were, those of applications. It is replaced, not changed.
+	Apps map[string]bool `json:"apps,omitempty"`
 }
 
 type seen struct {
@@ -25,13 +28,16 @@ type seen struct {
 	Found bool `json:"found,omitempty"`
 	// Missing means that the file has disappeared in a way that does not remove it from the cluster.
 	Missing bool `json:"missing,omitempty"`
+	// Inputs is that of localFile. Partial means that the Sum of an application may not cover all of its inputs.
+	Inputs  string `json:"inputs,omitempty"`
+	Partial bool   `json:"partial,omitempty"`
 }
 
 func newMemory(s *scan, found bool) memory {
-	m := memory{Files: map[string]seen{}, Dirs: s.dirs}
+	m := memory{Files: map[string]seen{}, Dirs: s.dirs, Apps: s.memory.Apps}
 	for name, f := range s.files {
 		// A further archive changes no object, and the backups of earlier versions have none.
-		m.Files[name] = seen{Sum: f.sum, Found: found || f.sum == "" || !isManifest(name)}
+		m.Files[name] = seen{Sum: f.sum, Found: found || f.sum == "" || !isManifest(name), Partial: fileset.IsApplication(name)}
 	}
 	return m
 }
@@ -39,7 +45,8 @@ func newMemory(s *scan, found bool) memory {
 // MarkUntouched makes everything in the folders of a stopped server count as untouched, so that its next start
 // does not change the cluster's files. A restore calls it.
 func MarkUntouched(dataDir string) error {
-	m := newMemory(scanFolders(dataDir, nil), false)
+	old, _ := loadMemory(dataDir, "") // whoever's it is
+	m := newMemory(scanFolders(dataDir, memory{Apps: old.Apps}, nil), false)
 	return m.save(dataDir)
 }
 
@@ -53,10 +60,10 @@ func (m *memory) save(dataDir string) error {
 	return atomicfile.WriteJSON(filepath.Join(dataDir, datadir.SeenFile), m)
 }
 
-func (m *memory) clone() memory { return memory{m.Owner, maps.Clone(m.Files), m.Dirs} }
+func (m *memory) clone() memory { return memory{m.Owner, maps.Clone(m.Files), m.Dirs, m.Apps} }
 
 func (m *memory) equal(o memory) bool {
-	return m.Owner == o.Owner && maps.Equal(m.Files, o.Files) && maps.Equal(m.Dirs, o.Dirs)
+	return m.Owner == o.Owner && maps.Equal(m.Files, o.Files) && maps.Equal(m.Dirs, o.Dirs) && maps.Equal(m.Apps, o.Apps)
 }
 
 // continuity says how a folder is related to the one that was at its path last time.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"skiff/server/manifests/application"
 	"skiff/server/manifests/fileset"
 )
 
@@ -25,8 +26,13 @@ type pass struct {
 	moved map[string]string
 	// unusable are the manifests that cannot be stored.
 	unusable []string
-	problems []fileset.Problem
-	wait     time.Duration
+	// arriving are the new folders that were looked at.
+	arriving map[string]arrival
+	// confirmed is the application that an administrator has ordered to be stored, and refusal says why it is not.
+	confirmed string
+	refusal   error
+	problems  []fileset.Problem
+	wait      time.Duration
 }
 
 func (p *pass) run(ctx context.Context) (err error) {
@@ -36,6 +42,8 @@ func (p *pass) run(ctx context.Context) (err error) {
 	if p.files, err = p.cfg.Set.Files(ctx); err != nil {
 		return err
 	}
+	p.findApplications()
+	p.findInputs(ctx)
 	gone := p.findGone()
 	changes, err := p.findChanges(ctx)
 	if err != nil {
@@ -61,7 +69,8 @@ func (p *pass) run(ctx context.Context) (err error) {
 			}
 		}
 	}
-	p.memory.Dirs, p.synced = p.scan.dirs, p.scan
+	p.memory.Dirs, p.synced, p.arrived = p.scan.dirs, p.scan, p.arriving
+	p.reportIgnored()
 	return p.report(ctx)
 }
 
@@ -69,11 +78,11 @@ func (p *pass) run(ctx context.Context) (err error) {
 func (p *pass) findChanges(ctx context.Context) (changes []change, err error) {
 	for _, name := range slices.Sorted(maps.Keys(p.scan.files)) {
 		local, file := p.scan.files[name], p.files.Get(name)
-		if p.ignores(name, p.scan) {
+		if p.ignores(name, p.scan) || !fileset.IsApplication(name) && p.isArriving(name) {
 			continue
 		}
 		if _, remembered := p.memory.Files[name]; !remembered && p.memory.continuityOf(name, p.scan) == replaced && p.origin(name) == "" {
-			p.memory.Files[name] = seen{Sum: local.sum, Found: true}
+			p.memory.Files[name] = seen{Sum: local.sum, Inputs: local.inputs, Found: true}
 		}
 		if local.problem != "" {
 			p.reject(name, local.problem)
@@ -101,7 +110,7 @@ func (p *pass) findChanges(ctx context.Context) (changes []change, err error) {
 // remember records that the cluster knows this server's copy of a file.
 func (p *pass) remember(name string) {
 	local := p.scan.files[name]
-	p.memory.Files[name], p.written[name] = seen{Sum: local.sum}, local.written
+	p.memory.Files[name], p.written[name] = seen{Sum: local.sum, Inputs: local.inputs}, local.written
 }
 
 // wins reports whether this server's copy of a file is to become the cluster's version.
@@ -109,6 +118,8 @@ func (p *pass) wins(name string) bool {
 	local, file, folder := p.scan.files[name], p.files.Get(name), p.memory.continuityOf(name, p.scan)
 	was, remembered := p.memory.Files[name]
 	switch {
+	case name == p.confirmed:
+		return true
 	case local.sum == file.Sum:
 		return false
 	case !file.Known() && p.applied[name] == p.cfg.Server: // it is in effect, from before the upgrade
@@ -133,6 +144,9 @@ func (p *pass) wins(name string) bool {
 
 // reject reports a file that cannot be stored. The cluster keeps its version.
 func (p *pass) reject(name, why string) {
+	if name == p.confirmed {
+		p.refusal = application.Refuse("it %s", why)
+	}
 	if isManifest(name) {
 		p.unusable = append(p.unusable, name)
 	}

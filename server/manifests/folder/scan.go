@@ -38,8 +38,11 @@ var roots = []string{datadir.ManifestsDir, datadir.StaticDir}
 // scan is what the folders contain. All names are relative to the data directory.
 type scan struct {
 	dataDir string
-	files   map[string]localFile
-	dirs    map[string]dirID
+	// memory has the folders and the inputs of applications, as far as they are known.
+	memory memory
+	files  map[string]localFile
+	apps   map[string]appDir
+	dirs   map[string]dirID
 	// skipped contains the base names for which there is a file NAME.skip.
 	skipped map[string]bool
 	// broken says why folders cannot be read.
@@ -54,7 +57,9 @@ type scan struct {
 type localFile struct {
 	sum string
 	// problem says why it cannot be read.
-	problem  string
+	problem string
+	// inputs are the fileset.App.Inputs that the sum of an application covers, separated by NULs.
+	inputs   string
 	size     int64
 	written  stamp
 	modified unix.Timespec // of the inode, which no program can set back
@@ -76,9 +81,9 @@ type dirID struct {
 }
 
 // scanFolders reads the folders. It takes the sums of unchanged files from the last scan, which may be nil.
-func scanFolders(dataDir string, last *scan) *scan {
+func scanFolders(dataDir string, m memory, last *scan) *scan {
 	s := &scan{
-		dataDir: dataDir, files: map[string]localFile{}, dirs: map[string]dirID{},
+		dataDir: dataDir, memory: m, apps: map[string]appDir{}, files: map[string]localFile{}, dirs: map[string]dirID{},
 		skipped: map[string]bool{}, broken: map[string]string{}, watch: map[string]bool{},
 	}
 	if last == nil {
@@ -96,11 +101,17 @@ func scanFolders(dataDir string, last *scan) *scan {
 
 func (s *scan) path(name string) string { return filepath.Join(s.dataDir, name) }
 
-// skips reports whether a manifest is to be ignored. As in k3s, NAME.skip applies to all subfolders.
-func (s *scan) skips(name string) bool { return isManifest(name) && s.skipped[path.Base(name)] }
+// skips reports whether a manifest is to be ignored. As in k3s, NAME.skip applies to all subfolders, but an
+// application has its own.
+func (s *scan) skips(name string) bool {
+	if fileset.IsApplication(name) {
+		return s.apps[path.Dir(name)].skipped
+	}
+	return isManifest(name) && s.skipped[path.Base(name)]
+}
 
 func (s *scan) equal(o *scan) bool {
-	return maps.Equal(s.files, o.files) && maps.Equal(s.dirs, o.dirs) && maps.Equal(s.skipped, o.skipped) && maps.Equal(s.broken, o.broken)
+	return maps.Equal(s.files, o.files) && maps.Equal(s.apps, o.apps) && maps.Equal(s.dirs, o.dirs) && maps.Equal(s.skipped, o.skipped) && maps.Equal(s.broken, o.broken)
 }
 
 // addDir adds a directory. parents are those through which it was reached.
@@ -111,7 +122,11 @@ func (s *scan) addDir(dir, target string, parents []fs.FileInfo, last *scan) {
 		err = errors.New("is a symbolic link to a folder that contains it")
 	}
 	var entries []fs.DirEntry
+	isApp := false
 	if err == nil {
+		isApp, err = s.addApp(dir)
+	}
+	if err == nil && !isApp {
 		entries, err = os.ReadDir(s.path(dir))
 	}
 	if s.entries += len(entries); err == nil && s.entries > maxEntries {
@@ -125,7 +140,9 @@ func (s *scan) addDir(dir, target string, parents []fs.FileInfo, last *scan) {
 		target, _ = filepath.EvalSymlinks(s.path(dir))
 		s.links = true
 	}
-	s.dirs[dir], s.watch[s.path(dir)] = identify(s.path(dir), target), true
+	if s.dirs[dir] = identify(s.path(dir), target); !s.apps[dir].Guarded { // there, containers would keep the server busy
+		s.watch[s.path(dir)] = true
+	}
 	for _, e := range entries {
 		name := dir + "/" + e.Name()
 		switch skipped, skips := strings.CutSuffix(e.Name(), ".skip"); {
@@ -254,5 +271,5 @@ func (s *scan) emptied(name string) bool {
 			return false
 		}
 	}
-	return true
+	return !s.apps[dir].occupied
 }

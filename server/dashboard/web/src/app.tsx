@@ -43,7 +43,13 @@ type Section = keyof typeof sections;
 const sectionNames = Object.keys(sections) as Section[];
 
 const Create = lazy(async () => (await import("./views/editor")).Create);
-const views = new Map<string, ComponentType>([...Object.entries(sections), ["", Overview], ["create", Create]]);
+const Compose = lazy(async () => (await import("./views/compose")).Compose);
+const views = new Map<string, ComponentType>([
+  ...Object.entries(sections),
+  ["", Overview],
+  ["create", Create],
+  ["compose", Compose],
+]);
 
 export function App() {
   const user = useStore(session)?.user;

@@ -18,15 +18,16 @@ export interface Plan {
   apply(): Promise<unknown>;
 }
 
-async function write(path: string, body: unknown, contentType: string, dryRun: boolean) {
-  const query = `?fieldManager=skiff-dashboard&fieldValidation=Strict${dryRun ? "&dryRun=All" : ""}`;
+/** With force, a server-side apply takes fields from their other managers. */
+export async function write(path: string, body: unknown, contentType: string, dryRun: boolean, force = false) {
+  const query = `?fieldManager=skiff-dashboard&fieldValidation=Strict${dryRun ? "&dryRun=All" : ""}${force ? "&force=true" : ""}`;
   const response = await request(path + query, { method: "PATCH", body, contentType });
   const warnings = [...(response.headers.get("Warning") ?? "").matchAll(/299 - "((?:[^"\\]|\\.)*)"/g)];
   return { result: await response.json(), warnings: warnings.map(([, text]) => text.replace(/\\(.)/g, "$1")) };
 }
 
-const shown = (o: Obj | undefined) => (o ? toYAML(editable(o)) : "");
-const unlessMissing = (error: unknown) => (codeOf(error) === 404 ? undefined : Promise.reject(error));
+export const shown = (o: Obj | undefined) => (o ? toYAML(editable(o)) : "");
+export const unlessMissing = (error: unknown) => (codeOf(error) === 404 ? undefined : Promise.reject(error));
 
 /** Plans the edit of an object. base is what the text began with. */
 export async function planEdit(resource: Resource, base: Obj, text: string): Promise<Plan> {

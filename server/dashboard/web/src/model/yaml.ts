@@ -19,6 +19,7 @@ export function fromYAML(text: string): any[] {
   const [error] = documents.flatMap((d) => d.errors);
   if (error) throw new Error(t.editor.syntax(lineCounter.linePos(error.pos[0]).line, error.message));
   const objects = documents.map((d) => d.toJS()).filter((o) => o !== null);
+  if (objects.some((o) => o.services && !o.apiVersion)) throw new Error(t.compose.misplaced);
   if (
     objects.length === 0 ||
     !objects.every((o) => [o.apiVersion, o.kind, o.metadata?.name].every((v) => typeof v === "string"))

@@ -305,6 +305,24 @@ export const en = {
     revision: (n: number) => `Revision ${n}`,
     done: (action: string) => `${action}: done`,
   },
+  compose: {
+    title: "Compose application",
+    pasted: "Change a pasted application",
+    name: "Name, which is also its namespace",
+    variables: "Variables, as in .env",
+    further: "Name of a further file",
+    add: "Add file",
+    remove: "Remove",
+    removeQuestion: (name: string) =>
+      `Stop ${name}, and delete its pasted files and variables? Its volumes stay, and it finds them again if you paste it under the same name.`,
+    replaces: (name: string) => `This replaces the application that was pasted into ${name} before.`,
+    taken: (kind: string, name: string) =>
+      `The namespace already has a ${kind} ${name} that is not from a pasted Compose file. Choose another name for the application.`,
+    kept: (claim: string) => `The volume ${claim} is no longer used. It stays until you delete it under Storage.`,
+    misplaced: "This is a Compose file. Paste it under Compose application, at the top of this page.",
+    fromPaste:
+      "This object comes from a pasted Compose file, whose next change overwrites the fields that it sets. Change it under Create, Compose application.",
+  },
   editor: {
     create: "Create",
     example: "Paste or type one or more manifests.",

@@ -11,16 +11,20 @@ import { href, objectHref } from "../route";
 import { namespace } from "../settings";
 import { t } from "../text";
 import { createEditor, describe } from "../ui/code";
-import { announce, Dialog, useTask } from "../ui/dialog";
-import { Diff } from "../ui/diff";
+import { announce, useTask } from "../ui/dialog";
 import { Card, Heading, Notice } from "../ui/parts";
+import { Review } from "./review";
 import { Overwritten } from "./source";
 
 export function Create() {
   const example = `# ${t.editor.example}\n`;
   return (
     <>
-      <Heading title={t.editor.create} />
+      <Heading title={t.editor.create}>
+        <a class="button" href={href("compose")}>
+          {t.compose.title}
+        </a>
+      </Heading>
       <Editor
         id="create"
         initial={example}
@@ -137,32 +141,14 @@ function Editor({ id, base, initial, readOnly = false, plan, done }: Props) {
         </Card>
       </div>
       {planned && (
-        <Dialog title={t.editor.review} close={() => setPlanned(undefined)}>
-          <div class="stack">
-            {task.error && <Notice tone="bad">{task.error}</Notice>}
-            {base && <Overwritten object={base} />}
-            {planned.merged && (
-              <Notice tone="warn">
-                {planned.conflicts?.length ? t.editor.conflict(planned.conflicts.join(", ")) : t.editor.merged}
-              </Notice>
-            )}
-            {planned.warnings.map((warning) => (
-              <Notice tone="warn">{warning}</Notice>
-            ))}
-            {planned.changes.map(({ title, lines }) => (
-              <div>
-                <h3>{title}</h3>
-                <Diff lines={lines} />
-              </div>
-            ))}
-            <div class="tools end">
-              <button onClick={() => setPlanned(undefined)}>{t.editor.back}</button>
-              <button class="primary" disabled={task.busy} onClick={() => task.run(() => apply(planned))}>
-                {t.editor.apply}
-              </button>
-            </div>
-          </div>
-        </Dialog>
+        <Review plan={planned} task={task} close={() => setPlanned(undefined)} apply={() => apply(planned)}>
+          {base && <Overwritten object={base} />}
+          {planned.merged && (
+            <Notice tone="warn">
+              {planned.conflicts?.length ? t.editor.conflict(planned.conflicts.join(", ")) : t.editor.merged}
+            </Notice>
+          )}
+        </Review>
       )}
     </>
   );
