@@ -147,7 +147,7 @@ func (p *pass) reject(name, why string) {
 	if name == p.confirmed {
 		p.refusal = application.Refuse("it %s", why)
 	}
-	if isManifest(name) {
+	if isManifest(name) && !fileset.IsApplication(name) { // its containers must not hold back other files
 		p.unusable = append(p.unusable, name)
 	}
 	if why == beingWritten {
