@@ -67,12 +67,11 @@ func TestComposeFolder(t *testing.T) {
 	}
 
 	t.Log("a link that a container makes is not mounted")
-	k.inNotes("true", "")
 	k.Kubectl("-n", "notes", "scale", "deploy/web", "--replicas=0")
 	k.Kubectl("-n", "notes", "wait", "--for=delete", "pods", "--all")
 	mustRun(t, "sh", "-ec", "cd "+folder+"/data; rmdir logs; ln -s .. logs")
 	k.Kubectl("-n", "notes", "scale", "deploy/web", "--replicas=1")
-	k.says("leads through a symbolic link", "kubectl", "-n", "notes", "get", "pods", "-o", "yaml")
+	k.says("leads through a symbolic link", "kubectl", "-n", "notes", "get", "events")
 	mustRun(t, "rm", folder+"/data/logs")
 
 	t.Log("the data outlives the namespace")
