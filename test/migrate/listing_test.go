@@ -123,5 +123,5 @@ var moved = []string{
 
 	// What the stand-in does not set, mostly because its Kubernetes is older.
 	`\S+ \S+ \.status\.terminatingReplicas: "0"`, `jobs \S+ \.status\.ready: "", was "0"`,
-	`persistentvolumeclaims \S+ \.status\.conditions`, `ingresses \S+ \.status\.loadBalancer`,
+	`statefulsets \S+ \S+maxUnavailable: "1", was ""`, `persistentvolumeclaims \S+ \.status\.conditions`, `ingresses \S+ \.status\.loadBalancer`,
 }

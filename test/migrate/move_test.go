@@ -17,6 +17,18 @@ const (
 	helm    = standin.Parts + "/helm --kubeconfig " + standin.Kubeconfig + " "
 )
 
+// TestMoveAndUndo is the test that make test runs, too.
+func TestMoveAndUndo(t *testing.T) {
+	slow(t)
+	l := newLab(t, twoApps...)
+	l.fill()
+	t.Log(l.Sh(migrate))
+	l.expectSkiff()
+	l.Sh(undo)
+	l.expectK3s()
+	l.expectRestarts(2)
+}
+
 // guide types the commands in a section of the guide into a terminal, agrees, and returns their output.
 func (l *lab) guide(heading string) (out string) {
 	l.t.Helper()

@@ -1,5 +1,6 @@
 #!/bin/sh
 # Adds what cannot be applied as a manifest: a status, an owner, releases of Helm, files for k3s, and tokens.
+set -e
 export KUBECONFIG=/root/k3s.yaml
 server=/var/lib/rancher/k3s/server helm=/usr/libexec/k3s/helm
 
