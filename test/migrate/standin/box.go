@@ -64,6 +64,8 @@ func New(t testing.TB, cfg Config) *Box {
 	files := map[string]string{
 		"/etc/hostname": b.Name + "\n", "/etc/hosts": "127.0.0.1 localhost " + b.Name + "\n", "/etc/resolv.conf": "nameserver 192.0.2.254\n",
 		"/etc/systemd/system/service.d/log.conf": "[Service]\nStandardOutput=append:/var/log/%N.log\nStandardError=inherit\n",
+		// The boot does not wait for services, some of which wait for other boxes.
+		"/etc/systemd/system/multi-user.target.d/early.conf": "[Unit]\nDefaultDependencies=no\n",
 	}
 	maps.Copy(files, cfg.Files)
 	b.container = container.Boot(t, container.Config{
