@@ -32,7 +32,9 @@ type Image struct {
 	User string
 	// Volumes are the paths that the image declares as VOLUME.
 	Volumes []string
-	Files   []File
+	// HealthCheck is the test of its HEALTHCHECK.
+	HealthCheck []string
+	Files       []File
 }
 
 // File is an entry in the image's only layer.
@@ -42,6 +44,8 @@ type File struct {
 	// Mode is 0755 for directories and 0644 for files by default.
 	Mode int64
 	Data []byte
+	// Owner is the ID of the user and the group.
+	Owner int
 	// Link is the target of a symbolic link.
 	Link string
 	// Special, if not 0, is tar.TypeFifo, or tar.TypeChar for the device /dev/null.
@@ -97,6 +101,9 @@ func (i Image) config(layer []byte) map[string]any {
 		}
 		settings["Volumes"] = volumes
 	}
+	if i.HealthCheck != nil {
+		settings["Healthcheck"] = map[string]any{"Test": i.HealthCheck}
+	}
 	if i.User != "" {
 		settings["User"] = i.User
 	}
@@ -124,7 +131,7 @@ func pack(files []File) ([]byte, error) {
 }
 
 func (f File) header() *tar.Header {
-	h := &tar.Header{Typeflag: tar.TypeReg, Name: f.Name, Mode: f.Mode, Size: int64(len(f.Data))}
+	h := &tar.Header{Typeflag: tar.TypeReg, Name: f.Name, Mode: f.Mode, Uid: f.Owner, Gid: f.Owner, Size: int64(len(f.Data))}
 	switch {
 	case strings.HasSuffix(f.Name, "/"):
 		h.Typeflag = tar.TypeDir

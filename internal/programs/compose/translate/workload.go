@@ -179,7 +179,7 @@ func (t *translator) podSecurity(p *pod) object {
 				t.refuse(where, "%s is for the whole node: set it in /etc/sysctl.d there", name)
 			default:
 				if sysctls[name] = s.Sysctls[name]; !containeroptions.IsSafeSysctl(name) {
-					t.warn(where, "the pod only starts on a node with `kubelet-arg: [allowed-unsafe-sysctls=%s]` in its configuration", name)
+					t.warn(where, "the pod only starts on a node with `allowed-unsafe-sysctls: [%s]` in its configuration", name)
 				}
 			}
 		}
