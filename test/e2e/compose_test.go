@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,9 @@ import (
 	"testing"
 
 	"golang.org/x/tools/txtar"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
 
 	"skiff/test/e2e/host"
 	"skiff/test/image"
@@ -85,7 +89,7 @@ func (b composeBox) prints(t *testing.T, where, script, want string) {
 	eventually(t, where+": "+script, func() error {
 		r := b.Run("kubectl", "exec", "-n", names[0], "deploy/"+names[1], "-c", names[len(names)-1], "--", "sh", "-c", script)
 		if got := strings.Join(strings.Fields(r.Stdout), " "); got != want || r.Code != 0 {
-			return fmt.Errorf("got %q, want %q; %s%s", got, want, r.Stderr, b.Kubectl("get", "pods,events", "-n", names[0]))
+			return fmt.Errorf("got %q, want %q; %s", got, want, r.Stderr)
 		}
 		return nil
 	})
@@ -154,8 +158,10 @@ func TestComposeAccepted(t *testing.T) {
 	eventually(t, "Traefik's definitions", func() error {
 		return failure(h.Run("kubectl", "get", "ingressroutes.traefik.io,middlewares.traefik.io"))
 	})
+	namespaces := kubernetes.NewForConfigOrDie(h.RESTConfig()).CoreV1().Namespaces()
 	accepts := func(text string) error {
-		h.Run("kubectl", "create", "namespace", regexp.MustCompile(`(?m)^  namespace: "?([\w-]+)`).FindStringSubmatch(text)[1]) // it may exist
+		namespace := metav1.ObjectMeta{Name: regexp.MustCompile(`(?m)^  namespace: "?([\w-]+)`).FindStringSubmatch(text)[1]}
+		_, _ = namespaces.Create(t.Context(), &corev1.Namespace{ObjectMeta: namespace}, metav1.CreateOptions{}) // it may exist
 		return failure(tryApply(h, text, "--dry-run=server", "--server-side", "--validate=strict"))
 	}
 	paths, _ := filepath.Glob("../../internal/programs/compose/translate/testdata/*.txtar")
@@ -180,33 +186,36 @@ func failure(r host.Result) error {
 	return nil
 }
 
-// measureCorpus gives values to the variables that a project leaves to its user, as the converter tells them to.
+// measureCorpus does what a project leaves to its user. A file named arguments in its folder takes the place of the
+// folder on the command line, with DIR for that; and variables without a value get one.
 func measureCorpus(t *testing.T, h *host.Host, dir string, accepts func(string) error) {
-	projects, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	projects, _ := filepath.Glob(filepath.Join(dir, "*"))
+	unset := regexp.MustCompile(`the variable (\w+) (?:is not set|needs a value)|to be empty: ([\w, ]+)`)
 	var accepted, asTheyAre int
 	for _, project := range projects {
-		args := []string{"compose", "convert", filepath.Join(dir, project.Name())}
+		own, _ := os.ReadFile(filepath.Join(project, "arguments"))
+		args := strings.Fields("compose convert " + strings.ReplaceAll(cmp.Or(string(own), "DIR"), "DIR", project))
 		r := h.Run("skiff", args...)
-		isComplete := r.Code == 0
-		for unset := regexp.MustCompile(`the variable (\w+) (is not set|needs a value)`); len(args) < 1000 && unset.MatchString(r.Stderr); r = h.Run("skiff", args...) {
+		isComplete := r.Code == 0 && own == nil
+		for ; r.Code != 0 && unset.MatchString(r.Stderr) && len(args) < 1000; r = h.Run("skiff", args...) {
 			for _, m := range unset.FindAllStringSubmatch(r.Stderr, -1) {
-				args = append(args, "-e", m[1]+"="+exampleValue(m[1], len(args)))
+				for name := range strings.FieldsSeq(strings.ReplaceAll(m[1]+m[2], ",", " ")) {
+					args = append(args, "-e", name+"="+exampleValue(name, len(args)))
+				}
 			}
 		}
-		if err = failure(r); err == nil {
+		err := failure(r)
+		if err == nil {
 			err = accepts(r.Stdout)
 		}
 		if err != nil {
-			t.Logf("%s: %v", project.Name(), err)
+			t.Logf("%s: %v", project, err)
 		} else if accepted++; isComplete {
 			asTheyAre++
 		}
 	}
-	t.Logf("of %d projects, %d are accepted, %d of them without further variables", len(projects), accepted, asTheyAre)
-	if accepted*100 < len(projects)*95 {
+	t.Logf("of %d projects, %d are accepted, %d of them without further variables or arguments", len(projects), accepted, asTheyAre)
+	if accepted == 0 || accepted*100 < len(projects)*95 {
 		t.Fail()
 	}
 }

@@ -30,7 +30,7 @@ func TestHostileProjects(t *testing.T) {
 		"variable":        {service + "    command: $OF_THE_CALLER", "", "OF_THE_CALLER is not set"},
 		"env_file":        {service + "    env_file: ../outer", "", "outside of the project's folder"},
 		"label_file":      {service + "    label_file: ../outer", "", "outside of the project's folder"},
-		"link":            {service + "    env_file: link", "", "cannot read link"},
+		"link":            {service + "    env_file: link", "", "leads out of"},
 		"pipe":            {service + "    env_file: pipe", "", "not a regular file"},
 		"secret":          {service + "    secrets: [s]\nsecrets: {s: {file: /proc/self/environ}}", "", "outside of the project's folder"},
 		"extends":         {service + "    extends: {file: ../outer, service: a}", "", "outside of the project's folder"},

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"skiff/internal/files/podfile"
@@ -47,7 +48,11 @@ func Below(dir string) Reader {
 		if err != nil || !filepath.IsLocal(name) {
 			return nil, errors.New("it is outside of the project's folder: move it there")
 		}
-		return podfile.Read(dir, name, MaxFileSize)
+		content, err := podfile.Read(dir, name, MaxFileSize)
+		if errors.Is(err, syscall.EXDEV) {
+			err = errors.New("it is a link that is absolute, or leads out of the project's folder: put the file itself there")
+		}
+		return content, err
 	}
 }
 

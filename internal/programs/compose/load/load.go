@@ -60,10 +60,11 @@ func Load(r compose.Request, read compose.Reader) (p *Project, unset []string, e
 	if err != nil {
 		return nil, unset, err
 	}
+	// Each variable costs another load, which tells whether only inactive profiles use it.
+	if len(p.DisabledServices)+len(p.DisabledJobs) == 0 || len(unset) > 20 {
+		return p, unset, nil
+	}
 	return p, slices.DeleteFunc(unset, func(name string) bool {
-		if len(p.DisabledServices)+len(p.DisabledJobs) == 0 {
-			return false
-		}
 		other, err := files.load(paths, env.Clone().Merge(types.Mapping{name: "1"}), profiles)
 		return err == nil && reflect.DeepEqual(p.active(), other.active())
 	}), nil

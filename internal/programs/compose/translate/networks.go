@@ -50,9 +50,6 @@ func (t *translator) networkLabels(p *pod) map[string]string {
 // peersOf selects the pods of a network. Those of other namespaces only count if an administrator has labeled these.
 func (t *translator) peersOf(key string) []object {
 	members := object{"matchLabels", object{t.networkLabel(key), "true"}}
-	if t.request.Namespace == "" {
-		return []object{{"namespaceSelector", members, "podSelector", members}}
-	}
 	return []object{{"podSelector", members}, {"namespaceSelector", members, "podSelector", members}}
 }
 

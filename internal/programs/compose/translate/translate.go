@@ -16,6 +16,7 @@ import (
 	"skiff/internal/printable"
 	"skiff/internal/programs/compose/load"
 	"skiff/internal/protocol/compose"
+	"skiff/internal/texts"
 )
 
 // translator has the state of one conversion.
@@ -49,7 +50,7 @@ func Project(request compose.Request, read compose.Reader) (result *compose.Resu
 		}
 	}()
 	p, unset, err := load.Load(request, read)
-	if err != nil || len(unset) > 0 {
+	if err != nil || len(unset) > 0 && p.Extensions[allowUnset] != true {
 		return nil, whyNotLoaded(request, unset, err)
 	}
 	t := &translator{
@@ -57,6 +58,9 @@ func Project(request compose.Request, read compose.Reader) (result *compose.Resu
 		names: map[[2]string]string{}, taken: map[[2]string]string{}, objects: map[[2]string]object{},
 	}
 	t.result.Project, t.result.Namespace = p.Name, cmp.Or(request.Namespace, t.app)
+	if len(unset) > 0 {
+		t.warn(allowUnset, "these variables are not set, and are empty: %s", texts.Some(unset, mostVariables))
+	}
 	t.secrets = t.knownSecrets()
 	t.checkAttributes()
 	if t.findPods(); len(t.refusals) == 0 {
@@ -88,12 +92,21 @@ func (t *translator) translate() {
 	}
 }
 
+const (
+	// allowUnset is the extension with which variables without a value are empty, as with Docker.
+	allowUnset = "x-allow-unset"
+	// mostVariables is how many of them a message names.
+	mostVariables = 12
+)
+
 var requiredVariable = regexp.MustCompile(`required variable (\w+) is missing a value(: .*)?`)
 
 func whyNotLoaded(request compose.Request, unset []string, err error) *compose.Refusal {
 	r := &compose.Refusal{Unset: unset}
-	for _, name := range unset {
-		r.Reasons = append(r.Reasons, fmt.Sprintf("the variable %s is not set: add %[1]s=VALUE to .env, or %[1]s= if it is to be empty", name))
+	if len(unset) == 1 {
+		r.Reasons = []string{fmt.Sprintf("the variable %s is not set: add %[1]s=VALUE to .env, or %[1]s= if it is to be empty", unset[0])}
+	} else if len(unset) > 1 {
+		r.Reasons = []string{fmt.Sprintf("variables are not set: add them to .env as NAME=VALUE, or `%s: true` to the file if all are to be empty: %s", allowUnset, texts.Some(unset, mostVariables))}
 	}
 	if err != nil {
 		text := strings.ReplaceAll(err.Error(), cmp.Or(request.Dir, compose.NoDir)+"/", "")
