@@ -199,11 +199,15 @@ func recordImages(all []containerd.ForeignImage, kubeletDir, dataDir string) err
 	}
 	var records []image.Inherited
 	for _, img := range all {
+		public := true
 		for _, name := range img.Names {
 			r := image.Inherited{ID: img.ID, Repository: imageshare.Repository(name)}
 			secrets, private := restricted[k3s.Pull{ID: r.ID, Repository: r.Repository}]
 			r.Imported, r.Everyone, r.Secrets = !img.Pulled && !private, !private, secrets
-			records = append(records, r)
+			records, public = append(records, r), public && !private
+		}
+		if public { // a pod can also name an image by its ID
+			records = append(records, image.Inherited{ID: img.ID, Repository: imageshare.Repository(img.ID), Everyone: true})
 		}
 	}
 	return image.Inherit(dataDir, records)

@@ -64,10 +64,11 @@ func (r *imageRegistry) pushLayered(t *testing.T, repository, mark string) (laye
 // containerd's disk and on another one.
 func TestImagesOfAnotherContainerd(t *testing.T) {
 	t.Parallel()
-	for name, disk := range map[string]int64{"linked": 0, "copied": 256 << 20} {
+	for name, linked := range map[string]bool{"linked": true, "copied": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			takeImagesOfContainerd(t, host.New(t, host.Config{DiskSize: disk, ResolvConf: "nameserver 192.0.2.250\n"}), disk == 0)
+			// Which images come depends on the free space, so the machine's own disk will not do.
+			takeImagesOfContainerd(t, host.New(t, host.Config{DiskSize: 512 << 20, ResolvConf: "nameserver 192.0.2.250\n"}), linked)
 		})
 	}
 }
@@ -83,6 +84,11 @@ func takeImagesOfContainerd(t *testing.T, h *host.Host, linked bool) {
 		t.Helper()
 		check(os.MkdirAll(filepath.Dir(path), 0o755))
 		check(os.WriteFile(path, []byte(content), 0o600))
+	}
+	if linked {
+		write(h.DataDir+"/other/file", "")
+		write(h.Dir+"/containerd/file", "")
+		check(os.Symlink(h.DataDir+"/other", h.Dir+"/containerd/root"))
 	}
 	rt, registry := h.StartContainerd("bookworm"), newImageRegistry(t, h)
 	rt.Mirror(registry.host, registry.URL)
