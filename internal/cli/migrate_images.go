@@ -70,7 +70,7 @@ func chooseImages(ctx context.Context, from *containerd.Foreign, dataDir string)
 		return (int64(disk.Bavail) - int64(disk.Blocks)*percent/100) * int64(disk.Bsize)
 	}
 	all = slices.DeleteFunc(all, func(i containerd.ForeignImage) bool { return k3s.IsOwnImage(i.Name()) })
-	tight := from.Space(all, dir) > room(collectsBelow)
+	tight := from.Space(all, dir) > max(room(collectsBelow), room(evictsBelow)-3<<30) // 15% of a large disk is plenty
 	for _, img := range all {
 		switch {
 		case img.Incomplete:

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -91,6 +92,10 @@ func takeImagesOfContainerd(t *testing.T, h *host.Host, linked bool) {
 		check(os.Symlink(h.DataDir+"/other", h.Dir+"/containerd/root"))
 	}
 	rt, registry := h.StartContainerd("bookworm"), newImageRegistry(t, h)
+	defer func() { // the host checks that nothing is left in its data directory
+		rt.Kill()
+		check(errors.Join(os.RemoveAll(rt.Root), os.RemoveAll(h.DataDir+"/other")))
+	}()
 	rt.Mirror(registry.host, registry.URL)
 	cri, err := remote.Dial(rt.Socket)
 	check(err)
