@@ -70,12 +70,30 @@ func PodOf(c *runtimeapi.Container) string {
 	return c.GetLabels()[labelNamespace] + "/" + c.GetLabels()[labelPod]
 }
 
-// StopPods stops all pods with their preStop hooks, stop signals and grace periods. Those with volumes from the network or a
-// driver go first, and their volumes are unmounted, because other pods may serve them. note tells the user of what has failed, or takes long.
+// StopPods stops all pods with their preStop hooks, stop signals and grace periods. Other pods may serve their volumes: so those
+// that use a file server go first, then those with volumes of a driver, and each time their volumes are unmounted. note tells the user of what has failed, or takes long.
 func StopPods(ctx context.Context, r Runtime, kubeletDir string, note func(string)) error {
-	s := stopper{Runtime: r, note: note}
-	err := s.stopAll(ctx, func(c *runtimeapi.Container) bool { return hasServedVolumes(kubeletDir, c.GetLabels()[labelUID]) })
+	shares, err := sharesOf(podsIn(kubeletDir))
 	if err != nil {
+		return err
+	}
+	s := stopper{Runtime: r, note: note}
+	return s.stopPods(ctx, kubeletDir, shares)
+}
+
+func (s *stopper) stopPods(ctx context.Context, kubeletDir string, shares []string) error {
+	usesShare := func(c *runtimeapi.Container) bool {
+		return slices.ContainsFunc(shares, func(point string) bool { return isOfPod(point, c.GetLabels()[labelUID]) })
+	}
+	if err := s.stopAll(ctx, usesShare); err != nil {
+		return err
+	}
+	for _, point := range slices.Backward(shares) {
+		if err := unmount(point); err != nil {
+			return err
+		}
+	}
+	if err := s.stopAll(ctx, func(c *runtimeapi.Container) bool { return hasServedVolumes(kubeletDir, c.GetLabels()[labelUID]) }); err != nil {
 		return err
 	}
 	if err := unmountServed(kubeletDir); err != nil {

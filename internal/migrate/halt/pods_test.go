@@ -2,6 +2,7 @@ package halt
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -79,5 +80,29 @@ func TestStopPods(t *testing.T) {
 	want := []string{"exec [checkpoint]", "the preStop hook of pod shop/db-0 has failed: exit code 3", "stop db 30 min", "get /quit", "stop storage 2 min"}
 	if !slices.Equal(r.calls, want) {
 		t.Errorf("got  %q\nwant %q", r.calls, want)
+	}
+}
+
+// TestStopClientsBeforeFileServer has a server of NFS that has a volume of a driver itself. Writes of its clients would be lost with it.
+func TestStopClientsBeforeFileServer(t *testing.T) {
+	r, dir := &recorder{}, t.TempDir()
+	for _, uid := range []string{"driver", "server", "client"} {
+		r.running = append(r.running, &runtimeapi.Container{Id: uid, Labels: map[string]string{labelUID: uid}})
+	}
+	for _, uid := range []string{"server", "client"} {
+		if err := os.MkdirAll(filepath.Join(dir, "pods", uid, "volumes/kubernetes.io~csi/data"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := stopper{Runtime: r}
+	err := s.stopPods(t.Context(), dir, []string{dir + "/moved-pods/client/volumes/kubernetes.io~csi/data/mount"})
+	if want := []string{"stop client 1 min", "stop server 1 min", "stop driver 1 min"}; err != nil || !slices.Equal(r.calls, want) {
+		t.Errorf("got %q, %v", r.calls, err)
+	}
+}
+
+func TestUnmountGivesUp(t *testing.T) {
+	if err := within(0, func() error { <-t.Context().Done(); return nil }); !errors.Is(err, errHangs) {
+		t.Errorf("got %v", err)
 	}
 }
