@@ -3,6 +3,7 @@ package objects
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -219,9 +220,12 @@ func (r *reader) readAll(ctx context.Context, resources ...resource) error {
 }
 
 func (r *reader) read(ctx context.Context, res resource, namespace string) error {
-	objects, revision, err := r.list(ctx, res, namespace)
+	objects, revision, err := r.list(ctx, res, namespace, pageSize)
 	for n := 1; n < attempts && apierrors.IsResourceExpired(err); n++ {
-		objects, revision, err = r.list(ctx, res, namespace)
+		objects, revision, err = r.list(ctx, res, namespace, pageSize)
+	}
+	if errors.Is(err, errPages) {
+		objects, revision, err = r.list(ctx, res, namespace, 0)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -237,10 +241,16 @@ func (r *reader) read(ctx context.Context, res resource, namespace string) error
 	return nil
 }
 
-func (r *reader) list(ctx context.Context, res resource, namespace string) (objects []Object, revision int64, err error) {
+// errPages means that the pages of a list do not add up. The first may come from the API server's cache and the others from
+// kine, whose PostgreSQL may sort keys by the rules of a language. Old versions of kine also miscount.
+var errPages = errors.New("the pages of the list overlap, or have gaps")
+
+// list returns the objects of a resource. With a limit of 0, it asks for all at once.
+func (r *reader) list(ctx context.Context, res resource, namespace string, limit int) (objects []Object, revision int64, err error) {
+	seen, announced := map[Ref]bool{}, 0
 	for next := ""; ; {
 		request := r.client.RESTClient().Get().AbsPath(pathOf(res.GroupVersion())).NamespaceIfScoped(namespace, namespace != "").Resource(res.Resource).
-			Param("limit", strconv.Itoa(pageSize))
+			Param("limit", strconv.Itoa(limit))
 		if next != "" {
 			request.Param("continue", next)
 		}
@@ -256,9 +266,18 @@ func (r *reader) list(ctx context.Context, res resource, namespace string) (obje
 			if err != nil {
 				return nil, 0, err
 			}
-			objects = append(objects, o)
+			if seen[o.Ref] {
+				return nil, 0, errPages
+			}
+			objects, seen[o.Ref] = append(objects, o), true
+		}
+		if left := page.Metadata.RemainingItemCount; next == "" && left != nil {
+			announced = len(objects) + int(*left)
 		}
 		if next = page.Metadata.Continue; next == "" {
+			if len(objects) < announced {
+				return nil, 0, errPages
+			}
 			revision, _ = strconv.ParseInt(page.Metadata.ResourceVersion, 10, 64) // 0 if it is opaque
 			return objects, revision, nil
 		}

@@ -19,6 +19,9 @@ func serve(t *testing.T, answer func(path string) string) *rest.Config {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path := r.URL.Path + r.URL.Query().Get("continue")
+		if r.URL.Query().Get("limit") == "0" {
+			path += "-all"
+		}
 		text, code, reason := answer(path), 0, ""
 		w.Header().Set("Content-Type", "application/json")
 		if text == "" {
@@ -85,6 +88,20 @@ func TestReadLeavesNothingOut(t *testing.T) {
 		answers[path] = c.answer
 		if _, err := objects.Read(t.Context(), serve(t, func(path string) string { return answers[path] }), objects.ReadOptions{}); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", path, err)
+		}
+	}
+}
+
+func TestReadDistrustsPages(t *testing.T) {
+	const one, two, three = `{"metadata":{"name":"one"}}`, `{"metadata":{"name":"two"}}`, `{"metadata":{"name":"three"}}`
+	for name, second := range map[string]string{"gap": two, "overlap": one + "," + two} {
+		answers := cluster()
+		answers["/api/v1/secrets"] = `{"metadata":{"continue":"-2","remainingItemCount":2},"items":[` + one + `]}`
+		answers["/api/v1/secrets-2"] = `{"items":[` + second + `]}`
+		answers["/api/v1/secrets-all"] = `{"items":[` + one + "," + two + "," + three + `]}`
+		l, err := objects.Read(t.Context(), serve(t, func(path string) string { return answers[path] }), objects.ReadOptions{})
+		if err != nil || len(l.Objects) != 6 || l.Objects[1].Name != "three" {
+			t.Errorf("%s: %+v, %v", name, l, err)
 		}
 	}
 }
