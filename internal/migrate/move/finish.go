@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -43,16 +44,31 @@ func (j *Journal) Removals() []Removal {
 	if scripts := k.scripts(); len(scripts) > 0 { // otherwise, they may be a package's
 		program = append([]string{k.Program, k.ServiceFile, k.ServiceFile + ".env"}, scripts...)
 	}
+	if dir := filepath.Join(k.DataDir, "data"); !j.uses(dir) { // the plugins of CNI are links to its programs
+		program = append(k.unpacked(), program...)
+	}
 	all := []Removal{
 		{"images, and the files of its containers", append(archives, filepath.Join(k.DataDir, "agent/containerd"))},
 		{"emptyDir volumes", emptyDirs},
 		{"logs of its pods", logs},
-		{"program, service and scripts", append([]string{filepath.Join(k.DataDir, "data")}, program...)},
+		{"program, service and scripts", program},
 	}
 	for i := range all {
 		all[i].Paths = slices.DeleteFunc(all[i].Paths, func(path string) bool { return !exists(path) || j.uses(path) })
 	}
 	return slices.DeleteFunc(all, func(r Removal) bool { return len(r.Paths) == 0 })
+}
+
+// unpacked returns what k3s has put into its directory "data". With a data directory such as /mnt, the user's files are there too.
+func (k K3s) unpacked() (paths []string) {
+	own := regexp.MustCompile(`^([0-9a-f]{64}(-tmp)?|current|previous|cni|\.lock)$`)
+	entries, _ := os.ReadDir(filepath.Join(k.DataDir, "data")) // it may be gone
+	for _, e := range entries {
+		if own.MatchString(e.Name()) {
+			paths = append(paths, filepath.Join(k.DataDir, "data", e.Name()))
+		}
+	}
+	return paths
 }
 
 // uses reports whether a volume is at a path, or below it.
@@ -74,6 +90,7 @@ func (j *Journal) Finish(skiff string) error {
 		}
 	}
 	errs := []error{j.K3s.replaceLinks(skiff)}
+	_ = unix.Rmdir(filepath.Join(j.K3s.DataDir, "data")) // it stays if it has other files
 	for _, v := range j.Moves {
 		switch {
 		case v.Kind == Aside:

@@ -192,6 +192,10 @@ func (l Layout) placeVolume(p *Placement, v objects.Volume) error {
 	return nil
 }
 
+// isShared reports whether k3s was given a directory such as /mnt/data or /home/pi. The other files there may be anybody's,
+// and their users could not follow them into a directory that only root can open.
+func (l Layout) isShared() bool { return !strings.Contains(filepath.Base(resolved(l.K3sDir)), "k3s") }
+
 // placeOthers adds the entries of a directory that are neither k3s's nor in volumes: the directories of deleted
 // PersistentVolumes, and those of hostPath volumes.
 func (l Layout) placeOthers(p *Placement, dir string, volumes []string) error {
@@ -209,6 +213,7 @@ func (l Layout) placeOthers(p *Placement, dir string, volumes []string) error {
 				return err
 			}
 		case dir == l.K3sDir && slices.Contains([]string{"agent", "data", "server"}, e.Name()), !l.inReach(resolved(path)):
+		case l.isShared() && !within(dir, filepath.Join(l.K3sDir, "storage")):
 		case !l.movable(path):
 			p.InReach = append(p.InReach, path)
 		default:

@@ -31,6 +31,7 @@ func TestPlace(t *testing.T) {
 		"storage is a mount point": {mounts: []string{storage}, shop: storage + "/.skiff", orphan: storage + "/.skiff/from-k3s/storage", dirs: storage + "/.skiff mnt/ssd", inReach: storage + "/.skiff"},
 		"storage is a link":        {mounts: []string{"mnt"}, prepare: linkTo(storage, "mnt/storage"), shop: "mnt/storage", dirs: "mnt/storage mnt/ssd"},
 		"k3s is a link":            {mounts: []string{"mnt"}, prepare: linkTo(k3sDir, "mnt/k3s"), shop: "mnt/skiff-volumes", orphan: "mnt/skiff-volumes/from-k3s/storage", dirs: "mnt/skiff-volumes mnt/ssd"},
+		"k3s shares a directory":   {mounts: []string{"mnt"}, prepare: linkTo(k3sDir, "mnt/data"), shop: "mnt/skiff-volumes", orphan: "mnt/skiff-volumes/from-k3s/storage", dirs: "mnt/skiff-volumes mnt/ssd"},
 		"volume is a mount point":  {mounts: []string{shopAtK3s}, shop: storage, orphan: "var/lib/skiff/volumes/from-k3s/storage", dirs: "mnt/ssd", inReach: shopAtK3s},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -43,6 +44,9 @@ func TestPlace(t *testing.T) {
 			to := map[string]string{}
 			for _, m := range p.Moves {
 				to[strings.TrimPrefix(m.From, b.root+"/")] = filepath.Dir(m.To)
+			}
+			if _, moves := to[k3sDir+"/by-hand"]; moves == (name == "k3s shares a directory") {
+				t.Errorf("the user's directory moves: %t", moves)
 			}
 			got := strings.ReplaceAll(fmt.Sprint(to[shopAtK3s], "; ", to[storage+"/orphan"], "; ", to[blogStays], "; ", p.VolumeDirs, p.InReach), b.root+"/", "")
 			if want := fmt.Sprintf("%s; %s; mnt/ssd; [%s] [%s]", c.shop, c.orphan, c.dirs, c.inReach); got != want {

@@ -193,6 +193,18 @@ func TestFinish(t *testing.T) {
 	}
 }
 
+// TestFinishSparesOthers has files of the user in "data", as with the data directory /mnt.
+func TestFinishSparesOthers(t *testing.T) {
+	b, program := newFakeBox(t), k3sDir+"/data/"+strings.Repeat("a", 64)+"/bin/k3s"
+	b.write(program, "k3s")
+	b.write(k3sDir+"/data/photos/cat", "cat")
+	b.must(b.move())
+	b.must(b.j.Finish("/bin/skiff"))
+	if files := b.files(); files[program] != "" || files[k3sDir+"/data/photos/cat"] == "" {
+		t.Errorf("left: %q", files)
+	}
+}
+
 func TestLock(t *testing.T) {
 	dir := t.TempDir()
 	lock, err := Lock(dir)
