@@ -252,6 +252,17 @@ func (b *k3sBox) StopK3s(ctx context.Context) error {
 	return b.stopK3sService(ctx)
 }
 
+func (b *k3sBox) EndK3s(ctx context.Context) error {
+	pid, err := b.k3sPID()
+	if err != nil {
+		return err
+	}
+	if err := halt.End(pid); err != nil {
+		return err
+	}
+	return b.stopK3sService(ctx)
+}
+
 func (b *k3sBox) stopK3sService(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()

@@ -98,6 +98,9 @@ func Pause(pid int) error {
 // Continue lets a k3s go on that may be paused. pid is 0 if it does not run.
 func Continue(pid int) error { return signal(deciding(pid), syscall.SIGCONT) }
 
+// End kills a k3s that may be paused, and with that its containerd. Its containers go on. pid is 0 if it does not run.
+func End(pid int) error { return signal(deciding(pid), syscall.SIGKILL) }
+
 // podsIn returns the UIDs of the pods in a kubelet's directory.
 func podsIn(kubeletDir string) (uids []string) {
 	entries, _ := os.ReadDir(filepath.Join(kubeletDir, "pods")) // there may have been none

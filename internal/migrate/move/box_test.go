@@ -36,8 +36,8 @@ type fakeBox struct {
 	at    func(point string) error
 	notes []string
 
-	installed, seeded, skiffRuns       bool
-	k3sEnabled, k3sRuns, paused, froze bool
+	installed, seeded, skiffRuns                  bool
+	k3sEnabled, k3sRuns, paused, unmounted, froze bool
 }
 
 func newFakeBox(t *testing.T) *fakeBox {
@@ -163,7 +163,7 @@ func (b *fakeBox) runK3s() {
 	if _, err := os.Readlink(b.path(shopAtK3s)); b.skiffRuns || err == nil || exists(b.path(guardFile)) {
 		b.Fatalf("k3s starts too early, in %+v", b.j)
 	}
-	b.k3sRuns = true
+	b.k3sRuns, b.unmounted = true, false
 }
 
 func (b *fakeBox) runSkiff() {
@@ -234,14 +234,24 @@ func (b *fakeBox) Read(context.Context) error {
 }
 
 func (b *fakeBox) ContinueK3s(context.Context) error {
+	if b.paused && b.unmounted {
+		b.Fatal("k3s goes on without its volumes")
+	}
 	return b.do("ContinueK3s", func() { b.paused = false })
 }
 
 func (b *fakeBox) Seed(context.Context) error { return b.do("Seed", func() { b.seeded = true }) }
 
 func (b *fakeBox) StopK3s(context.Context) error {
+	b.unmounted = true // also if it fails
 	return b.do("StopK3s", func() { b.k3sRuns, b.paused = false, false })
 }
+
+func (b *fakeBox) EndK3s(context.Context) error {
+	return b.do("EndK3s", func() { b.k3sRuns, b.paused = false, false })
+}
+
+func (b *fakeBox) Pause(context.Context) error { return b.do("Pause", func() { b.paused = true }) }
 
 func (b *fakeBox) Clear(context.Context) error { return b.do("Clear", func() {}) }
 

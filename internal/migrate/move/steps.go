@@ -32,6 +32,9 @@ type Box interface {
 	Seed(context.Context) error
 	// StopK3s returns when k3s and all its containers have ended.
 	StopK3s(context.Context) error
+	// EndK3s ends a k3s that is still paused, but not its containers. Its kubelet would take the volumes that StopK3s has
+	// unmounted for mounted, and start the containers on empty directories.
+	EndK3s(context.Context) error
 	// Clear removes the mounts, links and packet rules of k3s.
 	Clear(context.Context) error
 	// Volumes lists Skiff's volumes, including those in the trash. Forget makes the one at a path none of them.
@@ -84,7 +87,7 @@ func (m *Migration) steps() []step {
 		{"retire", action{"disable k3s", m.retire}, action{"start k3s", m.reinstate}},
 		{"read", action{"read the cluster", b.Read}, action{"", b.ContinueK3s}},
 		{"seed", action{"fill skiff's store", b.Seed}, action{}},
-		{"stop", action{"stop k3s and its containers", b.StopK3s}, action{}},
+		{"stop", action{"stop k3s and its containers", b.StopK3s}, action{"", b.EndK3s}},
 		{"clear", action{"remove k3s's mounts and network", b.Clear}, action{}},
 		{"volumes", action{"move the volumes", m.moveOut}, action{"move the volumes back", m.moveBack}},
 		{StepStart, action{"start skiff", b.StartSkiff}, action{"stop skiff and its containers", b.StopSkiff}},
