@@ -81,6 +81,8 @@ type Plan struct {
 	// Notes has an entry for each object that does not come, and says what the user must know of those that do.
 	Notes   []Note
 	Volumes []Volume
+	// Obstacles come, but are certain to fail in Skiff. Their texts say what to change in k3s first.
+	Obstacles []Note
 	// Ready are the workloads that come and were ready.
 	Ready    []Workload
 	Settings []Setting

@@ -81,6 +81,9 @@ func describe(t *testing.T, l *objects.Listing, p *objects.Plan) string {
 	for _, s := range p.Settings {
 		add("setting %s: %v from %s", s.Key, s.Values, s.From)
 	}
+	for _, n := range p.Obstacles {
+		add("obstacle %s: %s", n.Ref, n.Text)
+	}
 	for _, v := range p.Volumes {
 		add("volume %+v", v)
 	}

@@ -140,8 +140,23 @@ func (d *decider) changeWorkload(e *entry, u *unstructured.Unstructured) {
 	}
 	removeItems(u, func(c map[string]any) bool { return c["type"] == "Available" }, "status", "conditions")
 	if !e.Is("replicasets.apps", "jobs.batch") || len(e.meta.OwnerReferences) == 0 {
+		d.checkLocalPort(e, u)
 		d.checkPaths(e, u, "spec", "template", "spec")
 		d.checkPaths(e, u, "spec", "jobTemplate", "spec", "template", "spec")
+	}
+}
+
+// checkLocalPort finds a workload that reaches the API through the port that k3s has on each node. Cilium is often set up like that.
+func (d *decider) checkLocalPort(e *entry, u *unstructured.Unstructured) {
+	for _, c := range items(u.Object, "spec", "template", "spec", "containers") {
+		env := map[string]string{}
+		for _, v := range items(c, "env") {
+			env[text(v, "name")] = text(v, "value")
+		}
+		if host := env["KUBERNETES_SERVICE_HOST"]; env["KUBERNETES_SERVICE_PORT"] == "6444" && slices.Contains([]string{"127.0.0.1", "::1", "localhost"}, host) {
+			d.Obstacles = append(d.Obstacles, Note{Ref: e.Ref, Text: "it reaches the API at " + host + ", port 6444, which only k3s has; give it a server's address and port first (Cilium: k8sServiceHost, k8sServicePort)"})
+			return
+		}
 	}
 }
 
@@ -153,6 +168,9 @@ func (d *decider) checkPaths(e *entry, u *unstructured.Unstructured, spec ...str
 }
 
 func (d *decider) checkPath(e *entry, path string) {
+	if strings.HasSuffix(path, "/run/k3s/containerd/containerd.sock") {
+		return // Skiff's containerd gets that socket
+	}
 	for _, dir := range []string{"/var/lib/rancher/k3s/", "/run/k3s/", "/var/run/k3s/", "/etc/rancher/"} {
 		if strings.HasPrefix(path+"/", dir) {
 			d.warn(e.Ref, "it uses %s, which is in a directory of k3s: Skiff does not maintain it, and k3s-uninstall.sh removes that path", path)

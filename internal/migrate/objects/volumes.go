@@ -18,11 +18,15 @@ func (d *decider) changeVolume(e *entry, u *unstructured.Unstructured) {
 	if e.Into(&pv) != nil || volumeapi.PathOf(&pv) == "" {
 		return
 	}
-	v := Volume{Name: pv.Name, Node: d.nodeOf(&pv), Path: volumeapi.PathOf(&pv)}
 	if pv.Annotations[volume.AnnDynamicallyProvisioned] != volumeapi.K3sProvisioner {
-		d.checkPath(e, v.Path)
+		d.checkPath(e, volumeapi.PathOf(&pv))
 		return
 	}
+	if d.pinByLabel(u) {
+		pv = corev1.PersistentVolume{}
+		_ = New(u, e.Resource).Into(&pv) // it was decoded before
+	}
+	v := Volume{Name: pv.Name, Node: d.nodeOf(&pv), Path: volumeapi.PathOf(&pv)}
 	if claim := pv.Spec.ClaimRef; claim != nil {
 		v.Namespace, v.Claim = claim.Namespace, claim.Name
 	}
@@ -43,6 +47,28 @@ func (d *decider) changeVolume(e *entry, u *unstructured.Unstructured) {
 	if !slices.Contains(pv.Finalizers, volumeapi.Finalizer) && pv.DeletionTimestamp == nil {
 		u.SetFinalizers(append(u.GetFinalizers(), volumeapi.Finalizer))
 	}
+}
+
+// pinByLabel mends a volume of the provisioner's v0.0.29, and reports whether it is one. That names the node by a field,
+// which is ignored wherever a volume is matched with nodes.
+func (d *decider) pinByLabel(u *unstructured.Unstructured) (changed bool) {
+	for _, term := range items(u.Object, "spec", "nodeAffinity", "required", "nodeSelectorTerms") {
+		fields := items(term, "matchFields")
+		if len(fields) != 1 || fields[0]["operator"] != string(corev1.NodeSelectorOpIn) || term["matchExpressions"] != nil {
+			continue
+		}
+		names, _, _ := unstructured.NestedStringSlice(fields[0], "values")
+		if len(names) != 1 {
+			continue
+		}
+		if i := slices.IndexFunc(d.nodes, func(n *corev1.Node) bool { return n.Name == names[0] }); i >= 0 {
+			names[0] = volumeapi.Hostname(d.nodes[i])
+		}
+		fields[0]["key"], fields[0]["values"] = corev1.LabelHostname, []any{names[0]}
+		term["matchExpressions"], changed = term["matchFields"], true
+		delete(term, "matchFields")
+	}
+	return changed
 }
 
 // changeStorageClass keeps new volumes of the class local-path on the disk that k3s had for them. A node refuses a class
