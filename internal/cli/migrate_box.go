@@ -283,8 +283,7 @@ func (b *k3sBox) hasFlannel() bool { return b.node.Settings.Get("flannel-backend
 
 func (b *k3sBox) Clear(ctx context.Context) error {
 	left := b.node.Leftovers()
-	bundled, _ := filepath.Glob(filepath.Join(b.node.DataDir, "data/*/bin/aux")) // cannot fail
-	network := halt.Network{Links: left.Links, ToolDirs: append([]string{"/usr/sbin", "/sbin", "/usr/bin"}, bundled...)}
+	network := halt.Network{Links: left.Links, ToolDirs: []string{"/usr/sbin", "/sbin", "/usr/bin", filepath.Join(b.node.BinDir(), "aux")}}
 	if b.journal.Line != nil { // an agent has no such settings
 		network.PodCIDRs = b.described.PodCIDRs
 	} else if b.hasFlannel() {

@@ -56,6 +56,10 @@ func (b *k3sBox) convertSettings(context.Context) (err error) {
 	for _, s := range b.plan.Settings {
 		b.settings.Add(s.From, s.Key, s.Values...)
 	}
+	if slices.ContainsFunc(b.journal.HostPaths, b.node.UsesSocket) {
+		b.settings.Add("pods mount the socket of containerd", "containerd-socket", b.node.Runtime().Socket)
+	}
+	b.blockers = append(b.blockers, noteLines(b.plan.Obstacles)...)
 	err = b.settings.Check(func(text []byte) error {
 		values, err := b.newSettings(text)
 		if err == nil {

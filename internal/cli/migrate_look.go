@@ -22,6 +22,7 @@ import (
 	"skiff/internal/cli/install"
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/distribution"
+	"skiff/internal/host/hostnet"
 	"skiff/internal/host/initsystem"
 	"skiff/internal/host/mounts"
 	"skiff/internal/host/wellknown"
@@ -127,6 +128,8 @@ func (b *k3sBox) checkK3s(ctx context.Context) (err error) {
 		return fmt.Errorf("this box is an agent of k3s: run `skiff migrate k3s` on a server first, which prints the line for this box")
 	case first && n.PID == 0:
 		return fmt.Errorf("k3s is not running, and its objects are read through its API: run `%s`, and try again when its pods are ready"+ifBegun, startCommand(n))
+	case first && !n.AdminExpiry().IsZero() && time.Now().After(n.AdminExpiry()):
+		return fmt.Errorf("the certificates of k3s expired on %s: restart k3s, which renews them, and try again", n.AdminExpiry().Format(time.DateOnly))
 	case halt.InPod(n.KubeletDir()):
 		return fmt.Errorf("this command runs in a pod of k3s, and would be stopped with it: log in to the box directly, or start it with systemd-run")
 	case n.Removes(b.journal.DataDir):
@@ -295,12 +298,17 @@ func (b *k3sBox) checkBox(ctx context.Context) error {
 	checks := slices.DeleteFunc(check.All(box), func(c check.Check) bool { return c.Name == "other clusters" })
 	for _, p := range check.Problems(ctx, checks) {
 		switch {
-		case p.Name == "address ranges" && slices.ContainsFunc(b.node.Leftovers().Links, func(link string) bool { return strings.HasSuffix(p.Found, " of "+link) }):
+		case p.Name == "address ranges" && strings.Contains(p.Found, " overlaps "): // only the first, which is mostly one of k3s
 		case p.Verdict == check.Fail:
 			b.blockers = append(b.blockers, p.String())
 		default:
 			b.warnings = append(b.warnings, p.String())
 		}
+	}
+	conflicts, _ := hostnet.FindConflicts(box.Ranges) // the check has reported the error
+	if conflicts = slices.DeleteFunc(conflicts, b.node.Leftovers().Has); len(conflicts) > 0 {
+		c := conflicts[0]
+		b.blockers = append(b.blockers, fmt.Sprintf("%s: %s overlaps %s of the link %s, so Skiff would not start; remove that route or address first (Tailscale: --accept-routes=false)", c.Key, c.Range, c.Network, c.Link))
 	}
 	return b.checkSpace()
 }

@@ -97,6 +97,10 @@ func (b *k3sBox) report(ctx context.Context) (*moveReport, error) {
 	r.mind.lines = append(r.mind.lines, b.warnings...)
 	for _, other := range b.others {
 		r.later.addf("%s (%s)", other.Node, other.Role)
+		if other.Silent { // first, so that it is always shown
+			r.mind.lines = slices.Insert(r.mind.lines, 0, fmt.Sprintf("node %[1]s does not report. While it waits to move, applications that do not get ready cause no undo, "+
+				"and the move cannot finish; if it is gone for good, or was this box's name, first run `k3s kubectl delete node %[1]s`", other.Node))
+		}
 	}
 	if len(b.others) > 0 {
 		r.outlook = "The applications on this box stop, and start again in Skiff. Those on the others keep running, but the two halves cannot reach each other\nand k3s accepts no changes, so move all boxes in one sitting."
@@ -123,6 +127,9 @@ func (b *k3sBox) reportObjects(ctx context.Context, r *moveReport) error {
 	r.addNotes(slices.Concat(trial.Notes, b.plan.Notes, unread))
 	r.comes.addf("%s, with their UIDs and addresses", counted(trial.Stored, "object"))
 	r.comes.addf("kubeconfigs and tokens, until `skiff certificate rotate-ca`")
+	if end := b.node.AdminExpiry(); !end.IsZero() {
+		r.mind.addf("k3s.yaml and its copies stop working by %s, because nothing renews their certificate: use Skiff's kubeconfig before then", end.Format(time.DateOnly))
+	}
 	r.comes.addf("%s that must be ready again", counted(len(b.plan.Ready), "application"))
 	for _, w := range b.plan.Ready {
 		r.comes.detailf("%s: %s", w.Ref, counted(w.Ready, "ready pod"))

@@ -44,7 +44,7 @@ func (b *k3sBox) Pause(ctx context.Context) error {
 
 // startContainerd starts the containerd of k3s as k3s does. It ends with this process at the latest.
 func (b *k3sBox) startContainerd(ctx context.Context) error {
-	bin, runtime := filepath.Join(b.node.DataDir, "data/current/bin"), b.node.Runtime()
+	bin, runtime := b.node.BinDir(), b.node.Runtime()
 	cmd := exec.Command(filepath.Join(bin, "containerd"), //nolint:noctx // it is needed for the steps that follow
 		"--config", filepath.Join(b.node.DataDir, "agent/etc/containerd/config.toml"), "--address", runtime.Socket, "--state", runtime.State, "--root", runtime.Root)
 	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH")+":"+bin+"/aux")

@@ -37,6 +37,8 @@ type Conflict struct {
 	// Range is the cluster's range, Network the box's network behind Link.
 	Range, Network netip.Prefix
 	Link           string
+	// Routed is set if Network is behind a gateway.
+	Routed bool
 }
 
 // Error implements error.
@@ -57,6 +59,15 @@ func (c *Conflict) Advice() string {
 // has a route, or in which it has an address; nil if there is none. Default routes and Skiff's own
 // networks do not count.
 func FindConflict(ranges map[string][]netip.Prefix) (*Conflict, error) {
+	all, err := FindConflicts(ranges)
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	return &all[0], nil
+}
+
+// FindConflicts is like FindConflict, but returns all.
+func FindConflicts(ranges map[string][]netip.Prefix) (all []Conflict, _ error) {
 	networks, err := networks()
 	if err != nil {
 		return nil, err
@@ -65,12 +76,12 @@ func FindConflict(ranges map[string][]netip.Prefix) (*Conflict, error) {
 		for _, r := range ranges[key] {
 			for _, n := range networks {
 				if r.Overlaps(n.prefix) {
-					return &Conflict{Key: key, Range: r, Network: n.prefix, Link: n.link}, nil
+					all = append(all, Conflict{Key: key, Range: r, Network: n.prefix, Link: n.link, Routed: n.routed})
 				}
 			}
 		}
 	}
-	return nil, nil
+	return all, nil
 }
 
 // NetworksIn returns the box's networks that overlap one of the ranges, sorted.
@@ -119,6 +130,7 @@ func CheckRanges(ranges map[string][]netip.Prefix) error {
 type network struct {
 	prefix netip.Prefix
 	link   string
+	routed bool
 }
 
 func networks() ([]network, error) {
@@ -163,7 +175,7 @@ func routedNetworks(foreign map[int]string) (list []network, err error) {
 			continue
 		}
 		if prefix, ok := PrefixOf(r.Dst); ok && prefix.Bits() >= MinNetworkBits && foreign[linkOf(r)] != "" {
-			list = append(list, network{prefix, foreign[linkOf(r)]})
+			list = append(list, network{prefix, foreign[linkOf(r)], r.Gw != nil})
 		}
 	}
 	return list, nil
@@ -184,7 +196,7 @@ func addressedNetworks(foreign map[int]string) (list []network, err error) {
 	}
 	for _, a := range addrs {
 		if prefix, ok := PrefixOf(a.IPNet); ok && foreign[a.LinkIndex] != "" {
-			list = append(list, network{prefix, foreign[a.LinkIndex]})
+			list = append(list, network{prefix, foreign[a.LinkIndex], false})
 		}
 	}
 	return list, nil

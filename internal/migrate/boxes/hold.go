@@ -16,7 +16,11 @@ import (
 )
 
 // Box is one that has still to move.
-type Box struct{ Node, Role string }
+type Box struct {
+	Node, Role string
+	// Silent is set if k3s has lost contact with it. Renaming a box leaves such a Node behind.
+	Silent bool
+}
 
 // Hold records in the plan's Nodes what k3s runs on each, and returns those other than first. Skiff holds them from its
 // first start on. With one box, it changes nothing.
@@ -25,7 +29,7 @@ func Hold(plan *objects.Plan, l *objects.Listing, first string, hostPaths []stri
 	for _, n := range objects.All[corev1.Node](l.Objects, "", "nodes") {
 		plans[n.Name] = &handover.Plan{Role: roleOf(n), Pods: map[string]int{}, Ready: map[string]int{}, HostPaths: hostPaths}
 		if n.Name != first {
-			others = append(others, Box{n.Name, roleOf(n)})
+			others = append(others, Box{n.Name, roleOf(n), slices.ContainsFunc(n.Status.Conditions, isSilent)})
 		}
 	}
 	if len(others) == 0 {
@@ -114,4 +118,8 @@ func countPods(plans map[string]*handover.Plan, plan *objects.Plan, l *objects.L
 
 func isReady(c corev1.PodCondition) bool {
 	return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+}
+
+func isSilent(c corev1.NodeCondition) bool {
+	return c.Type == corev1.NodeReady && c.Status == corev1.ConditionUnknown
 }

@@ -29,14 +29,14 @@ func TestHold(t *testing.T) {
 spec: {nodeName: c, restartPolicy: ` + policy + `}, ` + status + `}`
 	}
 	nodes := parse(t, "nodes", `metadata: {name: a, `+server+`}`, `metadata: {name: b, `+server+`, annotations: {skiff.io/migration-box: x}}`,
-		`metadata: {name: c, `+server+`, annotations: {k3s.io/node-args: '["agent"]'}}`)
+		`metadata: {name: c, `+server+`, annotations: {k3s.io/node-args: '["agent"]'}}`+"\nstatus: {conditions: [{type: Ready, status: Unknown}]}")
 	come := slices.Concat(nodes, parse(t, "pods",
 		pod("web1", "ReplicaSet", "web-abc", "Always", ready), pod("web2", "ReplicaSet", "web-abc", "Always", ""), pod("log", "DaemonSet", "log", "Always", ready),
 		pod("job", "Job", "job", "Never", ready), pod("done", "Job", "done", "Never", "status: {phase: Succeeded}")))
 	l := &objects.Listing{Objects: slices.Concat(come, parse(t, "pods", pod("coredns", "ReplicaSet", "coredns-abc", "Always", ready)))}
 	plan := &objects.Plan{Objects: come, Volumes: []objects.Volume{{Name: "pv", Node: "c", Path: "/old", NewPath: "/new"}, {Name: "shared"}}}
 	others, err := Hold(plan, l, "a", nil)
-	if err != nil || !slices.Equal(others, []Box{{"b", "server"}, {"c", "agent"}}) {
+	if err != nil || !slices.Equal(others, []Box{{"b", "server", false}, {"c", "agent", true}}) {
 		t.Fatalf("got %v, %v", others, err)
 	}
 	for i, want := range []string{

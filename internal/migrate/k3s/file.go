@@ -23,6 +23,7 @@ const (
 	ChartFile     = "chart"
 	StaticPodFile = "static pod"
 	ImageFile     = "image archive"
+	SeccompFile   = "seccomp profile"
 	RegistryFile  = "registry setting"
 	ServiceFile   = "service setting"
 	// NamedFile is one that a setting names, such as a certificate.

@@ -26,6 +26,7 @@ func (p *Plan) userFiles() {
 	}
 	p.staticPodFiles()
 	p.imageArchives()
+	p.seccompProfiles()
 }
 
 // walk returns the files below a folder that are not hidden, relative to it. Like k3s, it follows links to
@@ -160,5 +161,13 @@ func (p *Plan) imageArchives() {
 		default:
 			p.take(ImageFile, dir, name, "images")
 		}
+	}
+}
+
+// seccompProfiles takes those that pods name as Localhost. They go where an operator that has installed them updates them.
+func (p *Plan) seccompProfiles() {
+	dir := filepath.Join(p.node.KubeletDir(), "seccomp")
+	for _, name := range p.walk(dir, true) {
+		p.take(SeccompFile, dir, name, "kubelet/seccomp")
 	}
 }

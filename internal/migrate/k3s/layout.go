@@ -6,8 +6,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"k8s.io/client-go/util/cert"
+
+	"skiff/internal/host/hostnet"
 )
 
 const (
@@ -54,6 +57,29 @@ func (n *Node) Runtime() Runtime {
 	return Runtime{Socket: filepath.Join(state, "containerd.sock"), Embedded: true, Root: filepath.Join(n.DataDir, "agent/containerd"), State: state}
 }
 
+// UsesSocket reports whether a hostPath volume is the socket of k3s's own containerd, or one of k3s's directories above it.
+func (n *Node) UsesSocket(hostPath string) bool {
+	r := n.Runtime()
+	return r.Embedded && isIn(resolved(r.Socket), resolved(hostPath)) && isIn(resolved(hostPath), resolved(n.path(runDir)))
+}
+
+// BinDir returns the directory with k3s's programs. It unpacks none into its data directory if the default one has them.
+func (n *Node) BinDir() string {
+	if own := filepath.Join(n.DataDir, "data/current/bin"); exists(own) {
+		return own
+	}
+	return n.path(defaultDataDir, "data/current/bin")
+}
+
+// AdminExpiry returns when the certificate in k3s.yaml expires, zero if that is not known. k3s only renews it when it starts.
+func (n *Node) AdminExpiry() time.Time {
+	certs, err := cert.CertsFromFile(filepath.Join(n.TLSDir(), "client-admin.crt"))
+	if err != nil {
+		return time.Time{}
+	}
+	return certs[0].NotAfter
+}
+
 // Datastore is where a server keeps the cluster's objects.
 type Datastore string
 
@@ -91,6 +117,12 @@ func (n *Node) Leftovers() Leftovers {
 		MountPrefixes: []string{n.path(runDir) + "/", n.KubeletDir() + "/pods/", n.KubeletDir() + "/plugins/", n.path("/run/netns/cni-")},
 		Links:         []string{"cni0", "flannel.1", "flannel-v6.1", "flannel-wg", "flannel-wg-v6", "kube-ipvs0"},
 	}
+}
+
+// Has reports whether a network that overlaps one of the cluster's ranges goes away with k3s: it is behind one of its links
+// or, with flannel's backend host-gw, routed to another node.
+func (l Leftovers) Has(c hostnet.Conflict) bool {
+	return slices.Contains(l.Links, c.Link) || c.Key == "cluster-cidr" && c.Routed && c.Network.Bits() > c.Range.Bits()
 }
 
 // Removes reports whether k3s-uninstall.sh would delete a path, or what it leads to.
