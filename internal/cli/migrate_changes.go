@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
@@ -30,9 +31,7 @@ func (b *k3sBox) readSkiff(ctx context.Context) ([]objects.Object, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(listing.Objects, func(o objects.Object) bool { // Skiff installs these itself, also after it is ready
-		return o.Is("customresourcedefinitions.apiextensions.k8s.io") && o.Meta().Annotations["skiff.io/digest"] != ""
-	}), nil
+	return listing.Objects, nil
 }
 
 // recordObjects writes the digestsFile, once. Without it, an undo keeps the whole store.
@@ -43,6 +42,22 @@ func (b *k3sBox) recordObjects(ctx context.Context) {
 	if all, err := b.readSkiff(ctx); err == nil {
 		_ = atomicfile.WriteJSON(digestsFile, objects.Digest(all))
 	}
+}
+
+// recordOwnObjects adds to the digestsFile what Skiff has made for itself since it was ready, such as definitions.
+func (b *k3sBox) recordOwnObjects(ctx context.Context) {
+	var known objects.Digests
+	if err := atomicfile.ReadJSON(digestsFile, &known); err != nil || known == nil {
+		return
+	}
+	all, _ := b.readSkiff(ctx) // an undo then lists too much
+	now := objects.Digest(all)
+	for _, o := range all {
+		if name := o.String(); known[name] == "" && now[name] != "" && (o.Namespace == "" || o.Namespace == metav1.NamespaceSystem) && !o.Is("persistentvolumes") {
+			known[name] = now[name]
+		}
+	}
+	_ = atomicfile.WriteJSON(digestsFile, known)
 }
 
 // saveChanges lists the objects that have changed under Skiff, and saves them. The way back must work without a server, so

@@ -81,6 +81,7 @@ func (b *k3sBox) StartSkiff(ctx context.Context) error {
 }
 
 func (b *k3sBox) Verify(ctx context.Context) error {
+	defer b.recordOwnObjects(ctx)
 	if b.journal.OtherBoxes {
 		return b.verifyAmongBoxes(ctx)
 	}

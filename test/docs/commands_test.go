@@ -46,7 +46,7 @@ func (c *cluster) command(cmd command, run bool) error {
 
 var (
 	helpFlag    = regexp.MustCompile(`(?m)^   (--.*?)  `)
-	helpCommand = regexp.MustCompile(`(?m)^   ([a-z][a-z-]*)  `)
+	helpCommand = regexp.MustCompile(`(?m)^   ([a-z][a-z0-9-]*)  `)
 	flagName    = regexp.MustCompile(`--?([a-z][a-z-]*)`)
 )
 

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"skiff/internal/files/atomicfile"
 )
 
@@ -45,6 +47,9 @@ func (m *Migration) removeCopies(context.Context) error {
 			continue
 		}
 		errs = append(errs, atomicfile.Remove(c.To))
+		for dir := filepath.Dir(c.To); unix.Rmdir(dir) == nil; { // as long as they are empty
+			dir = filepath.Dir(dir)
+		}
 	}
 	return errors.Join(errs...)
 }
