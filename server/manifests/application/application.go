@@ -96,18 +96,18 @@ func (c *Converter) Convert(ctx context.Context, s Source) (*Converted, error) {
 		node = s.Stored.Node
 	}
 	app, err := c.convertFor(ctx, s, node)
-	if err != nil {
+	if err != nil || len(app.Folders) == 0 {
 		return app, err
 	}
 	// The data outlives the application, and stays where it is.
-	pv, err := c.Client.CoreV1().PersistentVolumes().Get(ctx, volumeName(app.Namespace, folderClaim), metav1.GetOptions{})
+	pv, err := c.Client.CoreV1().PersistentVolumes().Get(ctx, volumeName(app.Namespace, claimFor(app.Folders[0])), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return app, nil
 	} else if err != nil {
 		return app, err
 	}
 	switch home, folder := volumeapi.HostnameOf(pv), volumeapi.FolderOf(pv); {
-	case home != c.Server && folder != s.Name:
+	case home != c.Server && app.Folders[0] == "." && folder != s.Name:
 		return app, Refuse("the project %s has its data in %s on %s: rename the folder there, or give this one another project name with `name:`", app.Namespace, folder, home)
 	case home != node:
 		return c.convertFor(ctx, s, home)
