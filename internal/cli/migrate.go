@@ -90,7 +90,7 @@ func migrateK3s(c *cli.Context) error {
 		return err
 	case c.Duration("timeout") <= 0:
 		return usagef("timeout: must be positive, such as 10m")
-	case j != nil && (j.Phase == move.Verifying || j.Unannounced()) && !c.Bool(flagDryRun):
+	case j != nil && (j.Phase == move.Verifying || j.Phase == move.Moved && j.OtherBoxes) && !c.Bool(flagDryRun):
 		return followDetached(c, resumeArgs()...)
 	case j != nil:
 		return stateError(j)

@@ -101,7 +101,7 @@ func checkNode(a *admission.Attributes) error {
 	}
 	for _, key := range []string{handover.PhaseAnnotation, handover.PlanAnnotation, handover.SecretAnnotation} {
 		if node.Annotations[key] != before[key] {
-			return a.Forbidden(fmt.Errorf("only `skiff migrate` may change the annotation %s", key))
+			return a.Forbidden(fmt.Errorf("only an administrator may change the annotation %s", key))
 		}
 	}
 	return nil

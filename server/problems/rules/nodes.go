@@ -59,7 +59,10 @@ func nodes(c *Cluster) {
 func notMoved(c *Cluster, n *corev1.Node) {
 	giveUp := "; to give it up, switch it off, then: skiff kubectl delete node " + n.Name
 	p := warning.Problem("NodeNotMoved", "node "+n.Name+" has not moved from k3s yet, and its pods wait for it", "run the line there that `skiff status` prints on a server"+giveUp)
-	if handover.PhaseOf(n) == handover.Joining {
+	switch {
+	case handover.PhaseOf(n) == handover.Waiting && nodeutil.IsReady(n): // a backup from before it moved was restored
+		p.Cause, p.Advice = "node "+n.Name+" runs Skiff, but its pods are held for k3s", "if its move is over: skiff kubectl annotate node "+n.Name+" "+handover.PhaseAnnotation+"-"
+	case handover.PhaseOf(n) == handover.Joining:
 		p.Cause, p.Advice = "node "+n.Name+" has not completed its move from k3s", "if `skiff migrate status` there shows nothing under way, run its line again"+giveUp
 	}
 	c.reportDown(n.Name, metav1.Time{}, p)
