@@ -11,6 +11,7 @@ import (
 
 	"skiff/agent/kubelet/localvolume"
 	"skiff/internal/files/datadir"
+	"skiff/internal/migrate/move"
 	"skiff/internal/protocol/volumeapi"
 	"skiff/runtime/instance"
 	"skiff/server/backup"
@@ -94,9 +95,9 @@ func dataDirArgument(dir string) string {
 }
 
 // offerKept returns what a new installation can do with the data of an earlier one, a sentence for each choice. It returns
-// nothing if there is no such data, or if the directory is in use already.
+// nothing if there is no such data, or if the directory is in use already, also by a move from k3s.
 func offerKept(ctx context.Context, dir string) (offers []string) {
-	if m, err := datadir.ReadMarker(dir); err != nil || m != nil && m.ServedBy() != "" {
+	if m, err := datadir.ReadMarker(dir); err != nil || m != nil && m.ServedBy() != "" || move.Exists(move.Dir) {
 		return nil
 	}
 	k := findKept(ctx, dir)

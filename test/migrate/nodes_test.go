@@ -78,7 +78,7 @@ func (f *fleet) write(b *standin.Box, text string) {
 func (f *fleet) want(what, got, want string) {
 	f.Helper()
 	if !regexp.MustCompile(want).MatchString(got) {
-		f.Fatalf("%s: got\n%s\nwant a match of %s", what, got, want)
+		f.Errorf("%s: got\n%s\nwant a match of %s", what, got, want)
 	}
 }
 
@@ -111,8 +111,9 @@ func (f *fleet) line(out string, b *standin.Box) string {
 
 // identities lists what must be the same in both clusters.
 func (f *fleet) identities() string {
-	return f.boxes[0].Kubectl(`get nodes -o custom-columns=:metadata.name,:metadata.uid,:spec.podCIDR,:metadata.labels.room`) +
+	list := f.boxes[0].Kubectl(`get nodes -o custom-columns=:metadata.name,:metadata.uid,:spec.podCIDR,:metadata.labels.room`) +
 		f.boxes[0].Kubectl(`get pods -A -l app -o custom-columns=:metadata.namespace,:metadata.name,:metadata.uid,:spec.nodeName | grep -v kube-system`)
+	return strings.Join(strings.Fields(list), " ")
 }
 
 // awaitRuns waits until each application has run n times on a box, and checks that none has ever run twice or on another box.
@@ -176,7 +177,8 @@ func TestServerAndAgent(t *testing.T) {
 	// Nothing makes Skiff replace what k3s runs, and k3s's kubelet does not count.
 	const held = "k3s may still be running"
 	f.refuses(one, "skiff kubectl delete pod -l app=roams-two --force", held)
-	f.refuses(one, "skiff kubectl drain two --ignore-daemonsets --timeout=2s; skiff kubectl uncordon two; false", held)
+	f.refuses(one, "skiff kubectl drain two --pod-selector app=roams-two --timeout=10s", held)
+	one.Sh("skiff kubectl uncordon two")
 	one.Sh("skiff kubectl rollout restart deployment/roams-two")
 	one.Eventually("skiff kubectl get events | grep '" + held + "'")
 	one.Sh("skiff kubectl rollout undo deployment/roams-two")

@@ -72,7 +72,7 @@ func Check(ctx context.Context, client kubernetes.Interface, o Owner) error {
 // Freeze makes the cluster refuse to create, bind or delete pods, and to change what belongs to applications. Pods keep
 // running, and k3s can still start. It returns when that is in effect, and may be repeated.
 func Freeze(ctx context.Context, client kubernetes.Interface, o Owner) error {
-	groups, err := client.Discovery().ServerGroups()
+	groups, err := client.Discovery().ServerGroupsWithContext(ctx)
 	if err != nil {
 		return fmt.Errorf("freeze k3s: list its API groups: %w", err)
 	}

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
 
 // Digests has a hash of each object, by its Ref.String. The object's UID salts it.
@@ -28,13 +30,14 @@ func Digest(objects []Object) Digests {
 		e := &entry{Object: o, meta: o.Meta()}
 		isMade := metav1.GetControllerOfNoCopy(e.meta) != nil && o.Is("pods", "replicasets.apps", "controllerrevisions.apps", "jobs.batch")
 		isInstalled := e.meta.Annotations["skiff.io/digest"] != "" || isDefault(e) && !isEdited(e)
-		if isMade || isInstalled || d.isDerived(e) || o.Is("leases.coordination.k8s.io") || o.Is("configmaps") && o.Name == "kube-root-ca.crt" {
+		if isMade || isInstalled || isForJoining(o) || d.isDerived(e) || o.Is("leases.coordination.k8s.io") || o.Is("configmaps") && o.Name == "kube-root-ca.crt" {
 			continue
 		}
 		content := o.Unstructured().Object
 		delete(content, "status")
 		if o.Is("nodes") { // nodes write their annotations
 			e.meta.Annotations = nil
+			removeItems(&unstructured.Unstructured{Object: content}, isConditionTaint, "spec", "taints")
 		}
 		delete(e.meta.Annotations, corev1.LastAppliedConfigAnnotation)
 		content["metadata"] = metav1.ObjectMeta{UID: o.UID, Labels: e.meta.Labels, Annotations: e.meta.Annotations, DeletionTimestamp: e.meta.DeletionTimestamp}
@@ -42,6 +45,15 @@ func Digest(objects []Object) Digests {
 		digests[o.String()] = fmt.Sprintf("%.12x", sha256.Sum256(text))
 	}
 	return digests
+}
+
+func isForJoining(o Object) bool {
+	return o.Namespace == metav1.NamespaceSystem &&
+		(o.Is("configmaps") && strings.HasPrefix(o.Name, "skiff-node-key.") || o.Is("secrets") && strings.HasPrefix(o.Name, "bootstrap-token-"))
+}
+
+func isConditionTaint(taint map[string]any) bool {
+	return strings.HasPrefix(text(taint, "key"), "node.kubernetes.io/")
 }
 
 // Change is a difference between two Digests.

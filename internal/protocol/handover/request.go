@@ -3,7 +3,9 @@ package handover
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"strings"
 
@@ -109,7 +111,7 @@ func Ask(ctx context.Context, api rest.Interface, q Request) (answer Response, _
 		return answer, err
 	}
 	body, err = api.Post().AbsPath(AdminPath).Body(body).DoRaw(ctx)
-	if apierrors.IsConflict(err) {
+	if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.ErrStatus.Code == http.StatusConflict {
 		return answer, Refusal(strings.TrimSpace(string(body)))
 	}
 	if err == nil {

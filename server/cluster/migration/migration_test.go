@@ -3,6 +3,7 @@ package migration
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -12,8 +13,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/kubernetes/fake"
 	corelisters "k8s.io/client-go/listers/core/v1"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/ptr"
 
@@ -198,4 +201,14 @@ func TestWayBack(t *testing.T) {
 	c.asC(Finish, "")
 	c.asC(Return, "was finished on another box")
 	c.ask(AdminPath, undo, "also runs on c, with no way back")
+}
+
+// TestAsk sends a refusal through client-go.
+func TestAsk(t *testing.T) {
+	server := httptest.NewServer(newCluster(t).s)
+	defer server.Close()
+	api := kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL}).Discovery().RESTClient()
+	if _, err := Ask(t.Context(), api, Request{Action: Finish}); !errors.As(err, new(Refusal)) || !strings.HasSuffix(err.Error(), "give up b, c") {
+		t.Errorf("got %v", err)
+	}
 }
