@@ -35,6 +35,8 @@ type fakeBox struct {
 	// at is called before and after everything that the migration does, and may return an error or panic.
 	at    func(point string) error
 	notes []string
+	// line is set on a further box.
+	line *Line
 
 	installed, seeded, skiffRuns                  bool
 	k3sEnabled, k3sRuns, paused, unmounted, froze bool
@@ -127,7 +129,7 @@ func (b *fakeBox) move() error {
 	lock, err := Lock(b.path("migration"))
 	b.must(err)
 	defer lock.Close()
-	b.j = &Journal{K3s: K3s{
+	b.j = &Journal{Line: b.line, K3s: K3s{
 		Service: "k3s", ServiceFile: b.path("etc/k3s.service"), Enabled: true, Program: b.path("bin/k3s"), DataDir: b.path(k3sDir),
 		KubeletDir: b.path("var/lib/kubelet"), Guards: []string{b.path(guardFile)},
 	}}
@@ -251,7 +253,10 @@ func (b *fakeBox) EndK3s(context.Context) error {
 	return b.do("EndK3s", func() { b.k3sRuns, b.paused = false, false })
 }
 
-func (b *fakeBox) Pause(context.Context) error { return b.do("Pause", func() { b.paused = true }) }
+func (b *fakeBox) Pause(ctx context.Context) error {
+	b.seeded = true // by the first box
+	return b.Read(ctx)
+}
 
 func (b *fakeBox) Clear(context.Context) error { return b.do("Clear", func() {}) }
 

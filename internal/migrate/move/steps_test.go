@@ -24,8 +24,14 @@ func survives(run func()) (ok bool) {
 
 // TestFaults fails, or cuts the power, at each point of a move and of its undo.
 func TestFaults(t *testing.T) {
+	t.Run("first box", func(t *testing.T) { testFaults(t, nil) })
+	t.Run("further box", func(t *testing.T) { testFaults(t, &Line{}) })
+}
+
+func testFaults(t *testing.T, line *Line) {
 	var points []string
 	b := newFakeBox(t)
+	b.line = line
 	b.at = func(point string) error { points = append(points, point); return nil }
 	b.must(b.move())
 	inMove, commit := len(points), slices.Index(points, "line start skiff")
@@ -39,6 +45,7 @@ func TestFaults(t *testing.T) {
 			t.Run(fault+" "+point, func(t *testing.T) {
 				t.Parallel()
 				b := newFakeBox(t)
+				b.line = line
 				before, passed := b.files(), 0
 				b.at = func(string) error {
 					if passed++; passed != i+1 {
