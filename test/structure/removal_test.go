@@ -20,6 +20,8 @@ var removers = map[string]string{
 	"agent/kubelet/volume.removeOld":           "earlier versions of the files in a projected volume",
 	"internal/programs/backup/restorer.vacate": "files in a copy that no pod has yet, and that the backup or the original lacks",
 	"internal/cli/install.removeMade":          "the logs that an installation has recorded as its own",
+	"internal/files/copytree.stage":            "its own unfinished copy, in a volume that has nothing else",
+	"internal/files/copytree.publish":          "what is left of that copy, because the volume has these names already",
 	"internal/files/datadir.NewReplacement":    "the staged state of a restore or rejoin that was given up",
 	"internal/files/datadir.Close":             "the same",
 	"internal/files/datadir.steps":             "the plan of a restore or rejoin that is complete",
