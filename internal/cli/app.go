@@ -53,7 +53,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	app := newApp(stdout, stderr)
 	app.Metadata = map[string]any{argumentsKey: slices.Clone(args)}
-	err := app.RunContext(ctx, flagsFirst(app, args))
+	err := app.RunContext(ctx, flagsFirst(app, expandMigrate(args)))
 	var code exitCode
 	var usage usageError
 	switch {

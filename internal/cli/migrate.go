@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -15,9 +14,9 @@ import (
 const flagDryRun = "dry-run"
 
 func migrateCommand() *cli.Command {
-	subcommands := []*cli.Command{migrateK3sCommand(), migrateStatusCommand(), migrateUndoCommand(), migrateFinishCommand(), migrateResumeCommand(), takeImagesCommand()}
+	subcommands := []*cli.Command{migrateK3sCommand(), migrateComposeCommand(), migrateStatusCommand(), migrateUndoCommand(), migrateFinishCommand(), migrateResumeCommand(), takeImagesCommand()}
 	return &cli.Command{
-		Name: "migrate", Usage: "move in from k3s, with a way back",
+		Name: "migrate", Usage: "move in from k3s, another cluster or Docker Compose, with a way back",
 		UsageText:   "skiff migrate COMMAND [flags]",
 		Subcommands: subcommands, Action: unknownSubcommand("migrate", subcommands),
 	}
@@ -27,7 +26,7 @@ func migrateK3sCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "k3s",
 		Usage:     "take over from the k3s on this box, with its applications and volumes",
-		UsageText: "skiff migrate k3s [--dry-run] [--details] [--yes]\nskiff migrate k3s --server URL --token TOKEN",
+		UsageText: "skiff migrate k3s [--dry-run] [--details] [--yes]\nskiff migrate k3s --server URL --token TOKEN\nskiff migrate [k3s] --from-kubeconfig FILE [--namespace NAME]... [--dry-run] [--yes]",
 		Description: `This first reports what comes along and what does not, and asks. Then it stops k3s and its containers,
 and starts the applications in Skiff. If those that were ready are not ready in time, k3s runs again.
 The move goes on if the connection to the box is lost.
@@ -35,16 +34,19 @@ The move goes on if the connection to the box is lost.
 With several boxes, begin on a server. It prints a line for each of the others.
 
 k3s stays on the box until ` + "`skiff migrate finish`; `skiff migrate undo`" + ` goes back to it.
-Settings in /etc/skiff/config.yaml win over those of k3s.`,
-		Flags: []cli.Flag{
+Settings in /etc/skiff/config.yaml win over those of k3s.
+
+With --from-kubeconfig, namespaces of any other Kubernetes cluster move into the Skiff that runs on this box instead,
+with a copy of their volumes. They are stopped in that cluster, which keeps its objects and volumes.`,
+		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: flagDryRun, Usage: "only print the report", DisableDefaultText: true},
 			&cli.BoolFlag{Name: "details", Usage: "list everything in the report", DisableDefaultText: true},
 			yesFlag(),
-			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, Usage: "how long the applications may take to get ready"},
+			timeoutFlag(),
 			&cli.StringFlag{Name: "server", Usage: "on a further box: the URL of a server that has moved"},
 			&cli.StringFlag{Name: "token", EnvVars: []string{"SKIFF_TOKEN"}, Usage: "on a further box: the token in its line"},
 			dataDirFlag(), hidden(configFlag()), detachedFlag(),
-		},
+		}, remoteFlags()...),
 		Action: migrateK3s,
 	}
 }
@@ -68,7 +70,7 @@ func agree(c *cli.Context) error {
 
 // readJournal begins a command of a migration. The journal is nil if there is none.
 func readJournal(c *cli.Context) (*move.Journal, error) {
-	if err := noArguments(c); err != nil {
+	if err := noArguments(c); err != nil && (c.NArg() > 1 || c.Args().First() != k3sMove) {
 		return nil, err
 	}
 	if err := requireRoot(commandLine(c)); err != nil {
@@ -84,6 +86,12 @@ func stateError(j *move.Journal) error {
 }
 
 func migrateK3s(c *cli.Context) error {
+	if c.IsSet(flagFromKubeconfig) {
+		return migrateRemote(c)
+	}
+	if err := checkNoSourceFlags(c); err != nil {
+		return err
+	}
 	j, err := readJournal(c)
 	switch {
 	case err != nil:

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -23,7 +24,7 @@ import (
 var errNoMigration = errors.New("no migration is under way on this box")
 
 func migrateStatusCommand() *cli.Command {
-	return &cli.Command{Name: "status", Usage: "show where the move from k3s stands", UsageText: "skiff migrate status", Action: migrationStatus}
+	return &cli.Command{Name: "status", Usage: "show where the moves stand", UsageText: "skiff migrate status", Flags: []cli.Flag{dataDirFlag(), hidden(configFlag())}, Action: migrationStatus}
 }
 
 func migrationStatus(c *cli.Context) error {
@@ -35,13 +36,13 @@ func migrationStatus(c *cli.Context) error {
 		text := "\n" + string(log)
 		fmt.Fprintln(c.App.Writer, text[strings.LastIndex(text, "\n"+logHeading)+1:])
 	}
-	switch {
+	switch imports := writeImports(c); {
 	case j != nil:
 		what, do := j.State()
 		fmt.Fprintf(c.App.Writer, "Now: %s; %s.\n", what, do)
 	case move.Busy(move.Dir):
 		fmt.Fprintln(c.App.Writer, "Now: the move from k3s is about to begin.")
-	default:
+	case !imports:
 		fmt.Fprintf(c.App.Writer, "Now: %v.\n", errNoMigration)
 	}
 	return nil
@@ -50,17 +51,20 @@ func migrationStatus(c *cli.Context) error {
 func migrateUndoCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "undo",
-		Usage:     "go back to k3s",
-		UsageText: "skiff migrate undo [--yes]",
+		Usage:     "go back to k3s, the other cluster or Docker",
+		UsageText: "skiff migrate undo [NAME] [--yes]",
 		Description: `This stops Skiff and its containers, gives the volumes back with all that was written to them, and starts
 k3s. k3s has its objects as they were before the move; those that have changed since are listed, and saved as YAML.
 
-With several boxes, the one that moved first goes back last.`,
-		Flags: []cli.Flag{
+With several boxes, the one that moved first goes back last.
+
+After --from-kubeconfig or ` + "`skiff migrate compose`" + `, it removes the applications here, and starts them where they came from,
+with their volumes as they were then. ` + "`skiff migrate status`" + ` shows the NAME of each move.`,
+		Flags: slices.Concat([]cli.Flag{
 			yesFlag(), detachedFlag(),
 			&cli.BoolFlag{Name: "force", Usage: "with several boxes: do not ask the cluster; applications run twice unless Skiff is stopped on all others", DisableDefaultText: true},
-		},
-		Action: undoMigration,
+		}, importFlags(), sourceFlags("only start namespaces in the cluster that they came from, if Skiff or its box is lost")),
+		Action: orImport(undoMigration, (*importer).undo),
 	}
 }
 
@@ -108,14 +112,14 @@ func migrateFinishCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "finish",
 		Usage:     "free the space of k3s, and end the way back",
-		UsageText: "skiff migrate finish [--dry-run] [--yes]",
+		UsageText: "skiff migrate finish [NAME] [--dry-run] [--yes]",
 		Description: `This deletes the program, images, logs and emptyDir volumes of k3s. Its datastore, snapshots and
-configuration stay, and so does all other data.`,
-		Flags: []cli.Flag{
+configuration stay, and so does all other data. After other moves, it deletes nothing.`,
+		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: flagDryRun, Usage: "only print what would be deleted", DisableDefaultText: true}, yesFlag(),
 			&cli.BoolFlag{Name: "force", Usage: "with several boxes: do not ask the cluster whether all have moved", DisableDefaultText: true},
-		},
-		Action: finishMigration,
+		}, importFlags()...),
+		Action: orImport(finishMigration, (*importer).finish),
 	}
 }
 

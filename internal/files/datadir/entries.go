@@ -16,7 +16,7 @@ import (
 var state = slices.Concat(
 	[]string{
 		EndedTokensFile, EncryptionKeyFile, ClusterFile, SeenFile, "recovered", ReplacingDir, LastGoodConfigFile, RunningFile, "upgrade.json", "stuck.txt",
-		"assignments.json", "claims.json", "devices.json", "image-pulls.json", "imported-images.json",
+		"assignments.json", "claims.json", "devices.json", "image-pulls.json", "imported-images.json", ImportsDir + "/*.json",
 		"cni/net.d/10-skiff.conflist", "cni/installed.json", "cni/published.json",
 		"logs/pods/*_*_" + uuid, "logs/pods/*_*_" + hex(32), logLinks,
 		"pods/" + uuid, "pods/" + hex(32),

@@ -31,6 +31,8 @@ const (
 	// as they do.
 	VolumesDir  = "volumes"
 	VolumesFile = "volumes.json"
+	// ImportsDir has a record of each move of applications into this cluster that can be undone.
+	ImportsDir = "imports"
 	// SeenFile stores what the server last saw in ManifestsDir and StaticDir.
 	SeenFile = "seen.json"
 )
