@@ -339,7 +339,7 @@ func (p *planner) describe() {
 	for _, warning := range p.result.Warnings {
 		p.Report.Add(intake.Changes, "%s", warning)
 	}
-	p.Report.Add(intake.Changes, "%s stays where it is, and %s links to it: changes of its files take effect when they are saved", p.Record.Dir, p.link())
+	p.Report.Add(intake.Changes, "%s stays where it is, and %s links to it: go on editing its files there", p.Record.Dir, p.link())
 	if who := safepath.Stranger(p.Record.Dir); who != "" {
 		p.Report.Add(intake.Access, "%s, and so controls the cluster", who)
 	}

@@ -153,7 +153,7 @@ func (p *planner) checkVolumes(ctx context.Context) {
 		size := "asks for " + v.claim.Spec.Resources.Requests.Storage().String() + ", and is measured before anything is stopped"
 		// Many drivers report the whole disk that a directory is on.
 		if used, known := sizes[v.key()]; known && used <= v.claim.Spec.Resources.Requests.Storage().Value() {
-			size, needs[v.parent] = "about "+printable.Bytes(used), needs[v.parent]+used
+			size, needs[v.parent] = "at most "+printable.Bytes(used), needs[v.parent]+used
 		}
 		room, _ := intake.Room(v.parent) // CheckRoom reports the error
 		p.Report.Add(intake.Volumes, "%s: %s; to %s, which has room for %s", v.key(), size, v.parent, printable.Bytes(room))
