@@ -147,7 +147,11 @@ func (b *k3sBox) Thaw(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, k3sPatience)
 	defer cancel()
-	return freeze.Thaw(ctx, client, b.freezer())
+	if err := freeze.Thaw(ctx, client, b.freezer()); err != nil {
+		return err
+	}
+	// With SQLite, k3s answers before a change is on the disk. A power cut would bring the freeze back, but not the journal.
+	return syncDisks(existingParent(filepath.Join(b.journal.K3s.DataDir, "server/db")))
 }
 
 // DisableK3s also makes the init system read the settings that Copy has added to Skiff's service.
