@@ -72,7 +72,8 @@ func TestDowntime(t *testing.T) {
 		}
 	}
 	downtime := all.ended.Sub(all.began)
-	t.Logf("the command took %.1f s; from the first application that failed to the last that was back: %.1f s", took.Seconds(), downtime.Seconds())
+	t.Logf("down for %.1f s: the first application failed %.1f s after the command began, which took %.1f s",
+		downtime.Seconds(), all.began.Sub(started).Seconds(), took.Seconds())
 	if downtime > limit {
 		t.Errorf("want at most %s", limit)
 	}
