@@ -72,10 +72,13 @@ func lookAtK3s(c *cli.Context) (*k3sBox, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkUninstalled(dir); err != nil {
-		return nil, err
-	}
 	n, err := k3s.Find("")
+	if errors.Is(err, k3s.ErrNotFound) && roleOf(dir) != "" {
+		return nil, errors.New("this box has Skiff already, and no service of k3s; for applications of another cluster, use --from-kubeconfig")
+	}
+	if err == nil {
+		err = checkUninstalled(dir)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -55,7 +55,7 @@ func (d *decider) adoptReleases() {
 			continue
 		}
 		if chart.DeletionTimestamp != nil {
-			d.warn(e.Ref, "it was being deleted; if its release is still there, remove that with `helm uninstall`")
+			d.warn(e.Ref, "it was being deleted, and its release may still be there: `helm uninstall` deletes that, including its PVCs")
 			continue
 		}
 		if c := d.find(chartConfigs, e.Namespace, e.Name); c != nil && c.Into(&config) != nil {

@@ -24,7 +24,7 @@ func (w *warnings) HandleWarningHeader(_ int, _, text string) { *w = append(*w, 
 
 // try creates the items in dry runs, and leaves out those that Skiff refuses.
 func (p *planner) try(ctx context.Context) error {
-	_, lists, err := p.Target.Discovery().ServerGroupsAndResources()
+	_, lists, err := p.Target.Discovery().ServerGroupsAndResourcesWithContext(ctx)
 	if err != nil && !discovery.IsGroupDiscoveryFailedError(err) {
 		return err
 	}

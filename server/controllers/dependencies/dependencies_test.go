@@ -3,9 +3,9 @@ package dependencies_test
 import (
 	"testing"
 
+	"skiff/server/controllers/dependencies"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/reconcile/controllertest"
-	"skiff/server/controllers/dependencies"
 )
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {
