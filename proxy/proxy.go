@@ -102,7 +102,7 @@ func New(cfg Config, factory informers.Factory) (*Proxy, error) {
 	p := &Proxy{cfg: cfg, nodeIPs: cfg.NodeIPs}
 	p.mdns = mdns.New(p.home)
 	if !cfg.DisableDNS {
-		source, err := dns.NewSource(factory)
+		source, err := dns.NewSource(factory, cfg.NodeName)
 		if err != nil {
 			return nil, err
 		}

@@ -1,10 +1,13 @@
 package dns
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
+	"github.com/miekg/dns"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/tools/cache"
 
 	"skiff/internal/protocol/containeroptions"
 )
@@ -63,4 +66,42 @@ func networksOf(o any) (labels []string, _ error) {
 		}
 	}
 	return labels, nil
+}
+
+// complete returns the name in the zone that a pod in a network means by one without dots, or "". nginx ignores the
+// search path. Other names are left alone, so that an outdated address of a pod cannot divert public ones.
+func (z *zone) complete(q query) string {
+	if strings.Count(q.name, ".") != 1 || q.name == "." || q.qtype != dns.TypeA && q.qtype != dns.TypeAAAA {
+		return ""
+	}
+	namespace := z.source.MemberAt(q.client)
+	if namespace == "" {
+		return ""
+	}
+	if name := q.name + namespace + ".svc." + z.origin; z.resolve(name, q.qtype).exists {
+		return name
+	}
+	return ""
+}
+
+func (i *informerSource) MemberAt(a netip.Addr) string {
+	if pods := indexed[*corev1.Pod](i.pods, byAddress, a.String()); len(pods) == 1 {
+		return pods[0].Namespace
+	}
+	return ""
+}
+
+// memberAddresses only believes the node itself, since another one could claim any address for its pods.
+func memberAddresses(node string) cache.IndexFunc {
+	return func(o any) (addresses []string, _ error) {
+		pod, ok := o.(*corev1.Pod)
+		if !ok || pod.Spec.NodeName != node || pod.Spec.HostNetwork || !containeroptions.InNetwork(pod.Labels) ||
+			pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
+			return nil, nil
+		}
+		for _, ip := range pod.Status.PodIPs {
+			addresses = append(addresses, ip.IP)
+		}
+		return addresses, nil
+	}
 }

@@ -17,6 +17,7 @@ type nothing struct{}
 
 func (nothing) Service(string, string) *corev1.Service             { return nil }
 func (nothing) Aliased(string, string) []*corev1.Service           { return nil }
+func (nothing) MemberAt(netip.Addr) string                         { return "" }
 func (nothing) Slices(string, string) []*discoveryv1.EndpointSlice { return nil }
 func (nothing) NamespaceExists(string) bool                        { return false }
 func (nothing) ServiceAt(netip.Addr) *corev1.Service               { return nil }

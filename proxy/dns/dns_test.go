@@ -39,7 +39,7 @@ func serve(t *testing.T, handler dns.HandlerFunc, objects ...runtime.Object) str
 func serveUpstream(t *testing.T, upstream string, objects ...runtime.Object) string {
 	t.Helper()
 	factory := informers.New(fake.NewClientset(objects...), informers.Options{})
-	source, err := NewSource(factory)
+	source, err := NewSource(factory, "box")
 	if err != nil {
 		t.Fatal(err)
 	}

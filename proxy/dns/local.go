@@ -58,6 +58,9 @@ func (h *handler) resolve(q query) *dns.Msg {
 		resp = h.fromTemplate(q, t)
 	} else if dns.IsSubDomain(h.zone.origin, q.name) {
 		resp = h.fromZone(q)
+	} else if name := h.zone.complete(q); name != "" {
+		q.name = name
+		resp = h.fromZone(q)
 	} else if records := h.fromReverse(q); len(records) > 0 {
 		resp = q.reply(records)
 	} else if addrs := h.addressesOf(q.name); addrs != nil {

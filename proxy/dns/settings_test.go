@@ -35,7 +35,7 @@ func sourceWithNodes(t *testing.T) Source {
 		objects = append(objects, node)
 	}
 	factory := informers.New(fake.NewClientset(objects...), informers.Options{})
-	source, err := NewSource(factory)
+	source, err := NewSource(factory, "box")
 	if factory.Start(t.Context()); err != nil || factory.WaitForCacheSync(t.Context()) != nil {
 		t.Fatal("no source: ", err)
 	}

@@ -19,6 +19,8 @@ type Source interface {
 	Service(namespace, name string) *corev1.Service
 	// Aliased returns the services that a namespace knows by a name which is not that of one of its own.
 	Aliased(namespace, name string) []*corev1.Service
+	// MemberAt returns the namespace of this node's pod with an address, if that is in a network; otherwise "".
+	MemberAt(netip.Addr) string
 	// Slices returns the service's endpoint slices.
 	Slices(namespace, name string) []*discoveryv1.EndpointSlice
 	// NamespaceExists reports whether a namespace exists.
@@ -42,12 +44,12 @@ const (
 
 // informerSource is a Source that reads from the process's shared informers.
 type informerSource struct {
-	services, slices, namespaces, nodes cache.Indexer
+	services, slices, namespaces, nodes, pods cache.Indexer
 }
 
-// NewSource returns a Source that reads from the factory's informers. It must be called before the
+// NewSource returns a Source for a node that reads from the factory's informers. It must be called before the
 // factory is started.
-func NewSource(factory informers.Factory) (Source, error) {
+func NewSource(factory informers.Factory, node string) (Source, error) {
 	services := factory.Services().Informer()
 	slices := factory.EndpointSlices().Informer()
 	namespaces := factory.Namespaces().Informer()
@@ -64,7 +66,13 @@ func NewSource(factory informers.Factory) (Source, error) {
 	if err := nodes.AddIndexers(cache.Indexers{byAddress: func(o any) ([]string, error) { return texts.Of(nodeAddresses(o)), nil }}); err != nil {
 		return nil, fmt.Errorf("index nodes for DNS: %w", err)
 	}
-	return &informerSource{services: services.GetIndexer(), slices: slices.GetIndexer(), namespaces: namespaces.GetIndexer(), nodes: nodes.GetIndexer()}, nil
+	pods := factory.Pods().Informer()
+	if err := pods.AddIndexers(cache.Indexers{byAddress: memberAddresses(node)}); err != nil {
+		return nil, fmt.Errorf("index pods for DNS: %w", err)
+	}
+	return &informerSource{
+		services: services.GetIndexer(), slices: slices.GetIndexer(), namespaces: namespaces.GetIndexer(), nodes: nodes.GetIndexer(), pods: pods.GetIndexer(),
+	}, nil
 }
 
 // nodeAddresses returns a node's first internal address of each family.

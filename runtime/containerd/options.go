@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
+	"net/netip"
 	"os"
 	"slices"
 	"strconv"
@@ -23,6 +25,7 @@ import (
 
 	"skiff/internal/files/copytree"
 	"skiff/internal/protocol/containeroptions"
+	"skiff/runtime/cni/resolver"
 )
 
 // applyOptions applies containeroptions.Runtime to a container that has not been started. The kubelet has checked them.
@@ -53,7 +56,7 @@ func (d *Daemon) applyOptions(ctx context.Context, id string, cfg *runtimeapi.Co
 	if err != nil {
 		return err
 	}
-	changes := []oci.SpecOpts{withGroup(o.Group), oci.WithAppendAdditionalGroups(o.Groups...), withUlimits(o.Ulimits)}
+	changes := []oci.SpecOpts{withGroup(o.Group), oci.WithAppendAdditionalGroups(o.Groups...), withUlimits(o.Ulimits), withTmpfs(o.Tmpfs)}
 	if o.Umask != nil {
 		changes = append(changes, oci.WithUmask(*o.Umask))
 	}
@@ -86,6 +89,43 @@ func (d *Daemon) fill(ctx context.Context, container client.Container, m *runtim
 		}
 		return copytree.Fill(ctx, source, m.HostPath)
 	})
+}
+
+// withTmpfs replaces mounts of the pod's volumes in memory, which outlive the container, by its own of the same size.
+func withTmpfs(paths []string) oci.SpecOpts {
+	return func(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
+		for i, m := range s.Mounts {
+			if m.Type != "bind" || !slices.Contains(paths, m.Destination) {
+				continue
+			}
+			var volume unix.Statfs_t
+			if err := unix.Statfs(m.Source, &volume); err != nil {
+				return fmt.Errorf("find the size of %s: %w", m.Destination, err)
+			}
+			size := fmt.Sprint("size=", volume.Blocks*uint64(volume.Bsize))
+			s.Mounts[i] = specs.Mount{Destination: m.Destination, Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "nodev", "mode=1777", size}}
+		}
+		return nil
+	}
+}
+
+// addResolver lets a pod in a network reach its DNS server at Docker's address. Most work without, so a failure is only logged.
+func (d *Daemon) addResolver(ctx context.Context, id string, cfg *runtimeapi.PodSandboxConfig) {
+	if !containeroptions.InNetwork(cfg.GetLabels()) || cfg.GetLinux().GetSecurityContext().GetNamespaceOptions().GetNetwork() == runtimeapi.NamespaceMode_NODE {
+		return
+	}
+	for _, text := range cfg.GetDnsConfig().GetServers() {
+		if server, _ := netip.ParseAddr(text); server.Is4() {
+			netns, err := d.netNSOf(ctx, id)
+			if err == nil {
+				err = resolver.Redirect(netns, server)
+			}
+			if err != nil {
+				slog.Warn("a pod has no DNS server at 127.0.0.11", "namespace", cfg.GetMetadata().GetNamespace(), "pod", cfg.GetMetadata().GetName(), "err", err)
+			}
+			return
+		}
+	}
 }
 
 // withGroup sets the primary group by its name, and keeps the others.

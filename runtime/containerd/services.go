@@ -67,6 +67,7 @@ func (r *runtimeService) RunPodSandbox(ctx context.Context, req *runtimeapi.RunP
 	if s, err := r.d.sandbox(context.WithoutCancel(ctx), resp.PodSandboxId); err == nil {
 		_ = r.d.cfg.recordNetNS(s) // the next start tries again, and reports it
 	}
+	r.d.addResolver(context.WithoutCancel(ctx), resp.PodSandboxId, req.Config)
 	return resp, nil
 }
 

@@ -120,10 +120,13 @@ func (b composeBox) checkNetworks(t *testing.T) {
 		return "for n in " + strings.Join(names, " ") + "; do (nc -w1 $n 8080 </dev/null >/dev/null 2>&1 && echo $n >>/tmp/reached) & done; wait; sort /tmp/reached; rm /tmp/reached"
 	}
 	b.prints(t, "shop/web", reach("Shop_DB", "database", "db", "sick", "blog"), "Shop_DB blog database db sick")
+	// nginx asks without the search path, and often at Docker's address.
+	b.prints(t, "shop/web", "for n in database. blog.; do nslookup -type=a $n 127.0.0.11 | grep -c ^Name; done", "1 1")
+	b.prints(t, "shop/db", "hostname; nslookup -type=a web. | grep -c ^Name", "db 1")
 	// The blog shares a network with web only, which has published 8080 anyway.
-	b.prints(t, "blog/blog", reach("web", "db", "db.shop"), "web")
+	b.prints(t, "blog/blog", reach("web", "db", "db.shop", "sick.shop"), "web")
 	b.prints(t, "shop/db", reach("web", "blog.blog"), "web")
-	for address, open := range map[string]bool{"127.0.0.1:8001": true, b.Addr.String() + ":8001": true, "127.0.0.1:8002": true, b.Addr.String() + ":8002": false} {
+	for address, open := range map[string]bool{"127.0.0.1:8001": true, b.Addr.String() + ":8001": true, "127.0.0.1:8002": true, "127.0.0.1:8004": true, b.Addr.String() + ":8002": false} {
 		conn, err := b.Dial(t.Context(), "tcp", address)
 		if err == nil {
 			conn.Close()

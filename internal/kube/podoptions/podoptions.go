@@ -113,7 +113,11 @@ func checkMounts(o *containeroptions.Options, spec *corev1.PodSpec, c *corev1.Co
 	isDevice := func(m *corev1.VolumeMount, v *corev1.Volume) bool {
 		return v.HostPath != nil && m.SubPath == "" && containeroptions.IsDevicePath(v.HostPath.Path)
 	}
+	isMemory := func(m *corev1.VolumeMount, v *corev1.Volume) bool {
+		return v.EmptyDir != nil && v.EmptyDir.Medium == corev1.StorageMediumMemory && !m.ReadOnly
+	}
 	return cmp.Or(
+		check("tmpfs", o.Tmpfs, "a writable emptyDir in memory", isMemory),
 		check("devices", o.Devices, "a hostPath in /dev", isDevice),
 		check("existing", o.Existing, "a volume", func(*corev1.VolumeMount, *corev1.Volume) bool { return true }),
 		check("fill", o.Fill, "a volume that the pod may write to", isWritable),

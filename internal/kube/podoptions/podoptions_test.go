@@ -32,6 +32,7 @@ containers: [{name: c, volumeMounts: [
 		{`{"devices":["/shm"]}`, mounts, "hostPath in /dev"},
 		{`{"devices":["/sub"]}`, mounts, "hostPath in /dev"},
 		{`{"devices":["/claim"]}`, mounts, "hostPath in /dev"},
+		{`{"tmpfs":["/claim"]}`, mounts, "in memory"},
 		{`{"fill":["/ro"]}`, mounts, "may write to"},
 		{`{"fill":["/etc/hosts"]}`, mounts, "may write to"},
 		{`{"imageVolumes":"/secret"}`, mounts, "may write to"},

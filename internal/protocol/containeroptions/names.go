@@ -22,3 +22,14 @@ func Aliases(text string) (names []string) {
 	}
 	return names
 }
+
+// InNetwork reports whether a pod with these labels is in a network. It then finds Services as with Docker: also without
+// the search path, and at 127.0.0.11.
+func InNetwork(labels map[string]string) bool {
+	for key, value := range labels {
+		if value == "true" && strings.HasPrefix(key, NetworkPrefix) {
+			return true
+		}
+	}
+	return false
+}

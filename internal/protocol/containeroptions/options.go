@@ -51,6 +51,8 @@ type Options struct {
 type Runtime struct {
 	// Fill are the paths of mounts that get the files and the owner of that directory in the image, if they are empty.
 	Fill []string `json:"fill,omitempty"`
+	// Tmpfs are the paths of mounts of emptyDirs in memory that are the container's own, and empty at each start.
+	Tmpfs []string `json:"tmpfs,omitempty"`
 	// Group is the name of the primary group, Groups are those of further ones.
 	Group  string   `json:"group,omitempty"`
 	Groups []string `json:"groups,omitempty"`
@@ -65,7 +67,7 @@ const RuntimeAnnotation = "skiff.io/runtime-options"
 
 // IsZero reports whether no option is set.
 func (r Runtime) IsZero() bool {
-	return len(r.Fill)+len(r.Group)+len(r.Groups)+len(r.Ulimits) == 0 && r.Umask == nil && r.PidsLimit == 0
+	return len(r.Fill)+len(r.Tmpfs)+len(r.Group)+len(r.Groups)+len(r.Ulimits) == 0 && r.Umask == nil && r.PidsLimit == 0
 }
 
 // Values of Options.Restart.

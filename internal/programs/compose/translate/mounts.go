@@ -18,7 +18,7 @@ const imageVolumesPath = "/.image-volumes"
 
 type mount struct {
 	volume, path, subPath, propagation string
-	readOnly                           bool
+	readOnly, tmpfs                    bool
 }
 
 func (t *translator) mountsOf(s *service) []object {
@@ -33,6 +33,11 @@ func (t *translator) mountsOf(s *service) []object {
 	}
 	for _, m := range slices.Concat(t.volumeMounts(s, s), t.memoryMounts(s), t.deviceMounts(s), t.fileMounts(s)) {
 		add(m)
+	}
+	for _, m := range all {
+		if m.tmpfs && !m.readOnly {
+			s.options.Tmpfs = append(s.options.Tmpfs, m.path)
+		}
 	}
 	list := mapped(all, func(m mount) object {
 		return object{"name", m.volume, "mountPath", m.path, "subPath", m.subPath, "readOnly", m.readOnly, "mountPropagation", m.propagation}
@@ -79,7 +84,7 @@ func (t *translator) volumeMounts(s, owner *service) (all []mount) {
 		case types.VolumeTypeVolume:
 			t.volume(s, owner, v, &m)
 		case types.VolumeTypeTmpfs:
-			m.volume = t.memoryVolume(s, m.path, int64(cmp.Or(v.Tmpfs, &types.ServiceVolumeTmpfs{}).Size))
+			m.volume, m.tmpfs = t.memoryVolume(s, m.path, int64(cmp.Or(v.Tmpfs, &types.ServiceVolumeTmpfs{}).Size)), true
 		case types.VolumeTypeImage:
 			m.volume = t.podVolume(s.pod, "image "+v.Source, path.Base(v.Source), "image", object{"reference", v.Source, "pullPolicy", "IfNotPresent"})
 			m.subPath, m.readOnly = cmp.Or(v.Image, &types.ServiceVolumeImage{}).SubPath, true
@@ -155,7 +160,7 @@ func (t *translator) memoryMounts(s *service) (all []mount) {
 	for _, entry := range s.Tmpfs {
 		at, options, _ := strings.Cut(entry, ":")
 		bytes, readOnly := t.tmpfsOptions(s.where+".tmpfs", options)
-		all = append(all, mount{volume: t.memoryVolume(s, at, bytes), path: at, readOnly: readOnly})
+		all = append(all, mount{volume: t.memoryVolume(s, at, bytes), path: at, readOnly: readOnly, tmpfs: true})
 	}
 	return all
 }

@@ -103,8 +103,9 @@ func (t *translator) addPodPolicy(p *pod) {
 	}
 	var ingress, egress []object
 	directions := []string{"Ingress"}
-	if len(p.published) > 0 {
-		ingress = []object{publishedRule(p.published)}
+	// A port on loopback is only for the node, which reaches its pods anyway.
+	if open := slices.DeleteFunc(slices.Clone(p.published), port.isLocal); len(open) > 0 {
+		ingress = []object{publishedRule(open)}
 	}
 	if len(networks) == 0 && !none {
 		ingress = append(ingress, object{"from", []object{systemPeer("skiff-ingress")}})
@@ -245,6 +246,9 @@ func (t *translator) hostname(p *pod) object {
 	switch name := strings.ToLower(fullHostname(s)); {
 	case name == "" && s.DomainName != "":
 		t.warn(s.where+".domainname", "has no effect without a hostname")
+	case name == "" && p.replicas() <= 1 && !t.onHostNetwork(p):
+		// Others could not resolve the pod's name, and RabbitMQ would not find its data under the next one.
+		return object{"hostname", p.name}
 	case name == "":
 	case t.onHostNetwork(p):
 		t.warn(s.where+".hostname", "has no effect with `network_mode: host`")

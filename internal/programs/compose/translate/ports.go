@@ -25,6 +25,11 @@ type port struct {
 // apiProtocol leaves out the default.
 func (p port) apiProtocol() string { return strings.TrimPrefix(p.protocol, "TCP") }
 
+func (p port) isLocal() bool {
+	ip, _ := netip.ParseAddr(p.ip)
+	return ip.IsLoopback()
+}
+
 // portsOf publishes ports as host ports, which behave like Docker's. Without a node, or with replicas, they need a load balancer.
 func (t *translator) portsOf(s *service) (list []object) {
 	where, p := s.where+".ports", s.pod
