@@ -117,7 +117,7 @@ func transferOutcome(claim string, t volumedata.Transfer, pv *corev1.PersistentV
 		text += fmt.Sprintf(".\nIf its pods lack an image that only node %s had, `skiff backup images %[1]s` has it", former[len(former)-1])
 	}
 	if folder := volumeapi.FolderOf(pv); folder != "" {
-		text += ".\nWhat it had before stays next to it until you delete it, as ." + filepath.Base(folder) + ".replaced-TIME"
+		text += ".\nWhat it had before stays until you delete it: next to it as ." + filepath.Base(folder) + ".replaced-TIME or, if that was on another node, in its folder there"
 	} else if !t.Empty {
 		text += ".\nWhat it had before goes to the trash: skiff volume list --deleted"
 	} else if t.From.Target != "" {

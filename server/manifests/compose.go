@@ -3,6 +3,9 @@ package manifests
 import (
 	"context"
 	"errors"
+	"fmt"
+	"path"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -11,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"skiff/internal/protocol/compose"
+	"skiff/internal/texts"
 	"skiff/server/manifests/application"
 	"skiff/server/manifests/fileset"
 )
@@ -57,6 +61,32 @@ func keepVolume(it *item, want, live *unstructured.Unstructured) error {
 		_ = unstructured.SetNestedField(want.Object, "", "spec", "claimRef", "uid") // a released volume has one
 	}
 	return nil
+}
+
+// dataProblems reports an application whose data is not where its user may think.
+func dataProblems(f *fileset.File) (list []fileset.Problem) {
+	if f.App == nil {
+		return nil
+	}
+	title, short := fileset.Title(f.Name), path.Dir(shortName(f.Name))
+	if len(f.App.Displaced) > 0 {
+		undo := "give the volume its former name again"
+		if former, _, _ := strings.Cut(f.App.Displaced[0], "/"); former != f.App.Namespace {
+			undo = fmt.Sprintf("put `name: %s` at the top of the Compose file", former)
+		}
+		list = append(list, fileset.Problem{
+			What: fmt.Sprintf("%s has started with a new, empty volume, and no longer uses the data in PVC %s", title, texts.Some(f.App.Displaced, 3)),
+			Do:   fmt.Sprintf("to get it back, %s; to continue without it, run `skiff manifest apply %s` on %s", undo, short, f.Server),
+		})
+	}
+	if home := f.App.Node; slices.Contains(f.App.Folders, ".") && f.Server != home && f.Copies[home] == "" {
+		list = append(list, fileset.Problem{
+			What: fmt.Sprintf("%s does not use the data in its folder on %s: it belongs to %s, where it ran first", title, f.Server, home),
+			Do: fmt.Sprintf("put the folder, with its Compose file, back on %s; to move the application, restore each of its PVCs with "+
+				"`skiff volume restore --node %s --force`, and run `skiff manifest apply %s` there", home, f.Server, short),
+		})
+	}
+	return list
 }
 
 // isCompose reports whether a document is a Compose file.

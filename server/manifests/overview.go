@@ -99,6 +99,9 @@ func (c *Cluster) allProblems(ctx context.Context, files fileset.Files) ([]files
 			list = slices.Concat(list, r.Problems, copyProblems(files, server, r.DataDir, func(name string) bool { return legacy[name] != nil }))
 		}
 	}
+	for _, f := range files.Sorted() {
+		list = append(list, dataProblems(f)...)
+	}
 	for _, name := range slices.Sorted(maps.Keys(legacy)) {
 		if from := legacy[name].Data[keyServer]; !files.Get(name).Known() {
 			list = append(list, fileset.NewProblem(fileset.Title(name)+" is in effect, but not stored in the cluster yet", "an earlier version of Skiff applied it from "+from,

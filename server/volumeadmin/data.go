@@ -248,7 +248,7 @@ func (p *planner) check(v *subject, all []*subject) error {
 	if n := p.node(t.To.Node); n == nil {
 		return refuse("node %s has left the cluster", t.To.Node)
 	} else if why := volumedata.Misfit(n, v.pods); why != "" && t.To.Node != v.node && (len(v.pods) > 0 && !p.Force && !p.whole || !nodeutil.IsReady(n)) {
-		return refuse("the pods of PVC %s could not run on node %s, because %s; change that, or add --force to take the data there first", v.name, n.Name, why)
+		return refuse("the pods of PVC %s could not run on node %s, because %s; %s", v.name, n.Name, why, v.wayToMove("change that, or add --force to take the data there first"))
 	}
 	if v.pv == nil {
 		return nil

@@ -116,7 +116,7 @@ func (p *planner) placeRestore(ctx context.Context, v *subject, from volumedata.
 		}
 	}
 	if to.Node == "" {
-		return refuse("no node answers and can run the pods of PVC %s: name one with --node, and change their node selector", v.name)
+		return refuse("no node answers and can run the pods of PVC %s: %s", v.name, v.wayToMove("name one with --node, and change their node selector"))
 	}
 	if to.Node != v.node {
 		to.Parent = p.directory(ctx, from.Class)
@@ -126,6 +126,15 @@ func (p *planner) placeRestore(ctx context.Context, v *subject, from volumedata.
 	}
 	v.transfer.Kind, v.transfer.To, v.transfer.From = volumedata.Restore, to, from
 	return nil
+}
+
+// wayToMove returns the usual advice, unless the pods are those of a Compose application, whose node follows from its folder.
+func (v *subject) wayToMove(usual string) string {
+	inFolder := func(pod corev1.Pod) bool { return pod.Annotations[volumeapi.AnnotationFolder] != "" }
+	if slices.ContainsFunc(v.pods, inFolder) || v.pv != nil && volumeapi.FolderOf(v.pv) != "" {
+		return "to move this Compose application, restore each of its PVCs with --node SERVER --force, and then run `skiff manifest apply NAME` on that server"
+	}
+	return usual
 }
 
 func (p *planner) answers(ctx context.Context, node string) bool {

@@ -231,3 +231,15 @@ func TestHostileRecord(t *testing.T) {
 		t.Errorf("claim: %+v, %v", c, err)
 	}
 }
+
+func TestWayToMove(t *testing.T) {
+	inFolder := metav1.ObjectMeta{Annotations: map[string]string{volumeapi.AnnotationFolder: "manifests/wiki"}}
+	for _, v := range []subject{{pv: &corev1.PersistentVolume{ObjectMeta: inFolder}}, {pods: []corev1.Pod{{ObjectMeta: inFolder}}}} {
+		if got := v.wayToMove("usual"); !strings.Contains(got, "skiff manifest apply") {
+			t.Errorf("for a Compose application: %s", got)
+		}
+	}
+	if got := (&subject{pods: []corev1.Pod{{}}}).wayToMove("usual"); got != "usual" {
+		t.Errorf("for other pods: %s", got)
+	}
+}

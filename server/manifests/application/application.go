@@ -157,6 +157,11 @@ func (v *conversion) readFile(path string) ([]byte, error) {
 
 func (v *conversion) finish(result *compose.Result) error {
 	v.Namespace, v.Ports, v.Warnings = result.Namespace, result.Ports, result.Warnings
+	for _, volume := range result.Volumes {
+		if volume.Name != "" {
+			v.Volumes = append(v.Volumes, v.Namespace+"/"+volume.Claim)
+		}
+	}
 	objects, err := objectsOf(result)
 	if err != nil {
 		return err

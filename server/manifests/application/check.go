@@ -43,6 +43,21 @@ func (c *Converter) Check(ctx context.Context, app *Converted, before *fileset.A
 	return c.checkPorts(ctx, added, app.Node, own, func(string) bool { return true })
 }
 
+// Displaced returns the claims that a version gives up while it gets new ones, as after a volume or the project was renamed.
+func (c *Converter) Displaced(ctx context.Context, app, before *fileset.App) ([]string, error) {
+	for _, claim := range without(app.Volumes, before.Volumes) {
+		namespace, name, _ := strings.Cut(claim, "/")
+		if _, err := c.Client.CoreV1().PersistentVolumeClaims(namespace).Get(ctx, name, metav1.GetOptions{}); err != nil {
+			return without(slices.Concat(before.Displaced, before.Volumes), app.Volumes), ignoreNotFound(err)
+		}
+	}
+	return without(before.Displaced, app.Volumes), nil
+}
+
+func without(list, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(others, s) })
+}
+
 func (c *Converter) checkNamespace(ctx context.Context, app *Converted) error {
 	const rename = "choose another project name with `name:` in the Compose file"
 	if app.Namespace == metav1.NamespaceDefault || strings.HasPrefix(app.Namespace, "kube-") {

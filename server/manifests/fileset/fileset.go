@@ -65,6 +65,10 @@ type App struct {
 	// Dir, unless they are outside of it.
 	Inputs  []string `json:"inputs,omitempty"`
 	Folders []string `json:"folders,omitempty"`
+	// Volumes are the claims of its named volumes, as NAMESPACE/NAME. Displaced are those of earlier versions that new, empty
+	// ones have replaced, until somebody accepts that.
+	Volumes   []string `json:"volumes,omitempty"`
+	Displaced []string `json:"displaced,omitempty"`
 	// Exposed means that its containers can write to a file that it is converted from.
 	Exposed  bool     `json:"exposed,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`

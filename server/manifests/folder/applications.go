@@ -171,6 +171,15 @@ func (p *pass) check(ctx context.Context, name string, app *application.Converte
 	if err := p.cfg.Applications.Check(ctx, app, p.before(name), others); err != nil {
 		return nil, err
 	}
+	if was := p.before(name); was != nil {
+		before := *was
+		if name == p.confirmed {
+			before.Displaced = nil
+		}
+		if app.Displaced, err = p.cfg.Applications.Displaced(ctx, &app.App, &before); err != nil {
+			return nil, err
+		}
+	}
 	return data, p.cfg.Try(ctx, name, []byte(app.Objects))
 }
 

@@ -53,8 +53,8 @@ func (p *pass) handleGone(ctx context.Context, name string) error {
 	intact := p.memory.continuityOf(name, p.scan) == same
 	left := goneAfter - time.Since(p.lostAt)
 	switch to, moved := p.moved[name]; {
-	case !file.Stored() || was.Sum != file.Sum || file.Copies[server] == "":
-		stale := file.Stored() && file.Copies[server] != ""
+	case !file.Stored() || was.Sum != file.Sum || file.Copies[server] == "" || !moved && p.isSpare(file):
+		stale := file.Stored() && file.Copies[server] != "" && was.Sum != file.Sum
 		if err := p.cfg.Set.SetCopy(ctx, file, server, ""); err != nil {
 			return err
 		}
@@ -91,6 +91,11 @@ func (p *pass) handleGone(ctx context.Context, name string) error {
 	p.forget(name)
 	p.cfg.Logger.Info("file removed from the cluster", "file", name)
 	return nil
+}
+
+// isSpare reports whether an application runs on another server, which has its current version.
+func (p *pass) isSpare(file *fileset.File) bool {
+	return file.App != nil && file.App.Node != p.cfg.Server && file.Copies[file.App.Node] == file.Sum && p.cfg.Applications.IsServer(file.App.Node)
 }
 
 func (p *pass) forget(name string) {
