@@ -205,7 +205,7 @@ func (t *translator) addNames(p *pod) {
 	maps.Copy(labels, t.networkLabels(p))
 	note := object{containeroptions.AliasesAnnotation, noted{"Further names, which only Skiff's DNS knows.", strings.Join(aliases, ",")}}
 	t.add("v1", "Service", p.name, object{"labels", labels, "annotations", note},
-		"spec", object{"clusterIP", "None", "publishNotReadyAddresses", true, "selector", t.labels(p.name)})
+		"spec", object{"clusterIP", "None", "publishNotReadyAddresses", true, "selector", t.labels(p.name), "ports", knownPorts(p)})
 }
 
 func fullHostname(s *service) string {

@@ -73,7 +73,21 @@ func (t *translator) portsOf(s *service) (list []object) {
 	return list
 }
 
-// exposed leaves out ranges. All ports are open in a network, so the list is only for people.
+// knownPorts returns the ports for the Service with a pod's name. Clients need none, but an Ingress must name one.
+func knownPorts(p *pod) []object {
+	const most = 20 // more are a range
+	var ports []port
+	for _, s := range p.members {
+		ports = append(ports, exposed(s)...)
+	}
+	for _, one := range p.published {
+		ports = append(ports, port{target: one.target, protocol: one.protocol, app: one.app})
+	}
+	list := servicePorts(ports)
+	return list[:min(len(list), most)]
+}
+
+// exposed leaves out ranges: all ports are open in a network anyway.
 func exposed(s *service) (list []port) {
 	for _, entry := range s.Expose {
 		number, protocol, _ := strings.Cut(entry, "/")
@@ -114,10 +128,7 @@ func (t *translator) takePort(s *service, p port) {
 	t.result.Ports = append(t.result.Ports, compose.Port{Service: s.Name, HostIP: p.ip, Protocol: p.protocol, Port: int32(p.number)})
 }
 
-// addService adds a Service for some ports of a pod, and returns its name.
-func (t *translator) addService(p *pod, suffix, kind string, ports []port) string {
-	name := t.name("Service", p.name+" "+suffix, p.name+"-"+suffix)
-	var list []object
+func servicePorts(ports []port) (list []object) {
 	seen := map[string]bool{}
 	for _, one := range ports {
 		number := cmp.Or(one.number, one.target)
@@ -126,9 +137,15 @@ func (t *translator) addService(p *pod, suffix, kind string, ports []port) strin
 			list = append(list, object{"name", id, "port", number, "targetPort", one.target, "protocol", one.apiProtocol(), "appProtocol", one.app})
 		}
 	}
+	return list
+}
+
+// addService adds a Service for some ports of a pod, and returns its name.
+func (t *translator) addService(p *pod, suffix, kind string, ports []port) string {
+	name := t.name("Service", p.name+" "+suffix, p.name+"-"+suffix)
 	// As with Docker, ports are open whatever the health check says. Traefik, however, avoids the unhealthy.
 	t.add("v1", "Service", name, object{"labels", t.labels(p.name)},
-		"spec", object{"type", kind, "selector", t.labels(p.name), "publishNotReadyAddresses", kind != "", "ports", list})
+		"spec", object{"type", kind, "selector", t.labels(p.name), "publishNotReadyAddresses", kind != "", "ports", servicePorts(ports)})
 	return name
 }
 
