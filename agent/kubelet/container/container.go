@@ -18,6 +18,8 @@ type Volume struct {
 	ReadOnly bool
 	// NoLinks is true if a subPath must not lead through symbolic links. Path then has none either.
 	NoLinks bool
+	// Writable is the volume's compose.WritableAnnotation.
+	Writable string
 	// Image, if set, is the image that the runtime mounts. Path is then unused.
 	Image *runtimeapi.ImageSpec
 	// Device, if set, is the path of a block device. Path is then unused.

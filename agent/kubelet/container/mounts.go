@@ -12,6 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/rand"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 	"k8s.io/utils/ptr"
+
+	"skiff/internal/protocol/compose"
 )
 
 // mounts returns the mounts for the container's devices, and those of its volumes, hosts file and termination
@@ -95,6 +97,8 @@ func (n *Node) volumeMount(r Request, env *environment, index int) (*runtimeapi.
 		}
 	}
 	switch {
+	case !m.Readonly && !compose.MayWrite(volume.Writable, sub):
+		return nil, errUnwritable(vm)
 	case sub == "":
 	case volume.Image != nil:
 		m.ImageSubPath = sub
@@ -104,6 +108,10 @@ func (n *Node) volumeMount(r Request, env *environment, index int) (*runtimeapi.
 		}
 	}
 	return m, nil
+}
+
+func errUnwritable(vm *corev1.VolumeMount) error {
+	return fmt.Errorf("volume %q is the folder of a Compose application, whose file does not write to what is mounted at %s: mount it read-only", vm.Name, vm.MountPath)
 }
 
 // fullName returns the name with which containerd can mount an image. containerd finds an image by

@@ -13,6 +13,7 @@ import (
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/internal/kube/podoptions"
+	"skiff/internal/protocol/compose"
 	"skiff/internal/protocol/containeroptions"
 )
 
@@ -88,6 +89,9 @@ func applyMountOptions(r Request, o *containeroptions.Options, cfg *runtimeapi.C
 			cfg.Devices = append(cfg.Devices, &runtimeapi.Device{HostPath: m.HostPath, ContainerPath: m.ContainerPath, Permissions: permissions})
 			devices = append(devices, m)
 		} else if slices.Contains(o.Fill, spec.MountPath) {
+			if volume, err := r.Volumes.Volume(r.Pod, spec.Name); err != nil || !compose.MayWrite(volume.Writable, spec.SubPath) {
+				return fmt.Errorf("%s cannot be filled, because the pod may not write to it", spec.MountPath)
+			}
 			// The runtime finds the mount by its path, which a read-only one may have too: data and /data.
 			if slices.ContainsFunc(cfg.Mounts, func(other *runtimeapi.Mount) bool { return other != m && other.ContainerPath == m.ContainerPath }) {
 				return fmt.Errorf("%s is mounted twice", m.ContainerPath)

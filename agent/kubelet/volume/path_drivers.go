@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/protocol/compose"
 	"skiff/internal/protocol/volumeapi"
 )
 
@@ -35,6 +36,7 @@ func (hostPathDriver) SetUp(_ context.Context, s *Source) (container.Volume, err
 	v := locate(s, s.Volume.Spec.HostPath.Path)
 	// A container that has one part of a folder must not get others by a link.
 	v.NoLinks = volumeapi.IsLocal(s.Volume) && volumeapi.FolderOf(s.Volume) != ""
+	v.Writable = s.Volume.Annotations[compose.WritableAnnotation]
 	return v, checkHostPath(s.Volume.Spec.HostPath)
 }
 

@@ -10,7 +10,7 @@ import (
 
 // copyAttributes copies owner, extended attributes, mode and times, in the order in which they do not
 // undo one another.
-func copyAttributes(from, to *os.File) error {
+func (c *copier) copyAttributes(from, to *os.File) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(from.Fd()), &st); err != nil {
 		return err
@@ -18,8 +18,11 @@ func copyAttributes(from, to *os.File) error {
 	if err := unix.Fchown(int(to.Fd()), int(st.Uid), int(st.Gid)); err != nil {
 		return err
 	}
-	if err := copyXattrs(int(from.Fd()), int(to.Fd())); err != nil {
+	if err := c.copyXattrs(int(from.Fd()), int(to.Fd())); err != nil {
 		return err
+	}
+	if c.unprivileged && st.Mode&unix.S_IFMT != unix.S_IFDIR {
+		st.Mode &^= unix.S_ISUID | unix.S_ISGID
 	}
 	if err := unix.Fchmod(int(to.Fd()), st.Mode&0o7777); err != nil {
 		return err
@@ -29,7 +32,7 @@ func copyAttributes(from, to *os.File) error {
 }
 
 // copyXattrs copies extended attributes, such as access control lists and file capabilities.
-func copyXattrs(from, to int) error {
+func (c *copier) copyXattrs(from, to int) error {
 	names := make([]byte, 64<<10) // the kernel's limits for all names, and for a value
 	n, err := unix.Flistxattr(from, names)
 	if errors.Is(err, unix.ENOTSUP) || n == 0 {
@@ -40,6 +43,9 @@ func copyXattrs(from, to int) error {
 	}
 	value := make([]byte, 64<<10)
 	for name := range strings.SplitSeq(strings.TrimRight(string(names[:n]), "\x00"), "\x00") {
+		if c.unprivileged && !strings.HasPrefix(name, "user.") && !strings.HasPrefix(name, "system.posix_acl_") {
+			continue
+		}
 		size, err := unix.Fgetxattr(from, name, value)
 		if errors.Is(err, unix.ENODATA) {
 			continue

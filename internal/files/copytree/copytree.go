@@ -48,6 +48,8 @@ type copier struct {
 	ctx context.Context
 	// links has the copies of files with several hard links, opened with O_PATH.
 	links map[inode]*os.File
+	// unprivileged leaves out what would give rights to whoever can reach the copy.
+	unprivileged bool
 }
 
 // maxLinks limits the files that are kept open. Further hard links become separate files.
@@ -81,7 +83,7 @@ func (c *copier) directory(from, to *os.File, depth int) error {
 			return err
 		}
 	}
-	return copyAttributes(from, to)
+	return c.copyAttributes(from, to)
 }
 
 // entry copies an entry of a directory.
@@ -108,6 +110,9 @@ func (c *copier) entry(from, to *os.File, name string, depth int) error {
 	case unix.S_IFSOCK:
 		return nil
 	default: // devices and named pipes
+		if c.unprivileged && st.Mode&unix.S_IFMT != unix.S_IFIFO {
+			return nil
+		}
 		if err := unix.Mknodat(at, name, st.Mode, int(st.Rdev)); err != nil {
 			return err
 		}
@@ -161,7 +166,7 @@ func (c *copier) file(from, to *os.File, name string, st *unix.Stat_t) error {
 			c.links[key] = link
 		}
 	}
-	return copyAttributes(source, target)
+	return c.copyAttributes(source, target)
 }
 
 // content copies a file's data, and keeps its holes.

@@ -68,7 +68,7 @@ func find(spec *corev1.PodSpec, name string) *corev1.Container {
 func checkIdentity(o *containeroptions.Options, spec *corev1.PodSpec, c *corev1.Container) error {
 	pod, own := ptr.Deref(spec.SecurityContext, corev1.PodSecurityContext{}), ptr.Deref(c.SecurityContext, corev1.SecurityContext{})
 	switch {
-	case o.User != "" && (cmp.Or(own.RunAsUser, pod.RunAsUser) != nil || ptr.Deref(cmp.Or(own.RunAsNonRoot, pod.RunAsNonRoot), false)):
+	case o.User != "" && (cmp.Or(own.RunAsUser, pod.RunAsUser) != nil || mustNotBeRoot(spec, c)):
 		return errors.New("user may not be set together with runAsUser or runAsNonRoot")
 	case o.Group != "" && cmp.Or(own.RunAsGroup, pod.RunAsGroup) != nil:
 		return errors.New("group may not be set together with runAsGroup")
@@ -76,6 +76,11 @@ func checkIdentity(o *containeroptions.Options, spec *corev1.PodSpec, c *corev1.
 		return errors.New("groups may not be set together with the supplementalGroupsPolicy Strict")
 	}
 	return nil
+}
+
+func mustNotBeRoot(spec *corev1.PodSpec, c *corev1.Container) bool {
+	pod, own := ptr.Deref(spec.SecurityContext, corev1.PodSecurityContext{}), ptr.Deref(c.SecurityContext, corev1.SecurityContext{})
+	return ptr.Deref(cmp.Or(own.RunAsNonRoot, pod.RunAsNonRoot), false)
 }
 
 func checkKernel(o *containeroptions.Options, spec *corev1.PodSpec, c *corev1.Container) error {
@@ -116,18 +121,24 @@ func checkMounts(o *containeroptions.Options, spec *corev1.PodSpec, c *corev1.Co
 	isMemory := func(m *corev1.VolumeMount, v *corev1.Volume) bool {
 		return v.EmptyDir != nil && v.EmptyDir.Medium == corev1.StorageMediumMemory && !m.ReadOnly
 	}
+	isFillable, fillable := isWritable, "a volume that the pod may write to, and that is not in memory"
+	if mustNotBeRoot(spec, c) { // root does the filling
+		fillable = "an emptyDir that is not in memory, because of runAsNonRoot"
+		isFillable = func(m *corev1.VolumeMount, v *corev1.Volume) bool { return v.EmptyDir != nil && isWritable(m, v) }
+	}
 	return cmp.Or(
 		check("tmpfs", o.Tmpfs, "a writable emptyDir in memory", isMemory),
 		check("devices", o.Devices, "a hostPath in /dev", isDevice),
 		check("existing", o.Existing, "a volume", func(*corev1.VolumeMount, *corev1.Volume) bool { return true }),
-		check("fill", o.Fill, "a volume that the pod may write to", isWritable),
-		check("imageVolumes", slices.DeleteFunc([]string{o.ImageVolumes}, func(p string) bool { return p == "" }), "a volume that the pod may write to", isWritable),
+		check("fill", o.Fill, fillable, isFillable),
+		check("imageVolumes", slices.DeleteFunc([]string{o.ImageVolumes}, func(p string) bool { return p == "" }), fillable, isFillable),
 	)
 }
 
 // isWritable allows a read-only mount of the pod's own storage, which Docker fills too. Policies only judge that of the node's.
+// What is filled into memory would not count against the pod's limit.
 func isWritable(m *corev1.VolumeMount, v *corev1.Volume) bool {
-	return v.EmptyDir != nil || v.Ephemeral != nil || v.PersistentVolumeClaim != nil && !v.PersistentVolumeClaim.ReadOnly ||
+	return v.EmptyDir != nil && v.EmptyDir.Medium == "" || v.Ephemeral != nil || v.PersistentVolumeClaim != nil && !v.PersistentVolumeClaim.ReadOnly ||
 		!m.ReadOnly && (v.HostPath != nil || v.NFS != nil && !v.NFS.ReadOnly)
 }
 

@@ -21,10 +21,12 @@ func parse[T any](t *testing.T, text string) (value T) {
 
 func TestOptionsGrantNothingNew(t *testing.T) {
 	const mounts = `
-volumes: [{name: dev, hostPath: {path: /dev/dri}}, {name: shm, hostPath: {path: /dev/shm/x}}, {name: dir, hostPath: {path: /srv}}, {name: claim, persistentVolumeClaim: {claimName: c}}, {name: secret, secret: {}}]
+volumes: [{name: dev, hostPath: {path: /dev/dri}}, {name: shm, hostPath: {path: /dev/shm/x}}, {name: dir, hostPath: {path: /srv}}, {name: claim, persistentVolumeClaim: {claimName: c}}, {name: secret, secret: {}},
+  {name: empty, emptyDir: {}}, {name: memory, emptyDir: {medium: Memory}}]
 containers: [{name: c, volumeMounts: [
   {name: dev, mountPath: /dev}, {name: dev, mountPath: /sub, subPath: x}, {name: shm, mountPath: /shm}, {name: dir, mountPath: /dir},
-  {name: dir, mountPath: /ro, readOnly: true}, {name: claim, mountPath: /claim, readOnly: true}, {name: secret, mountPath: /secret}]}]`
+  {name: dir, mountPath: /ro, readOnly: true}, {name: claim, mountPath: /claim, readOnly: true}, {name: secret, mountPath: /secret},
+  {name: empty, mountPath: /empty}, {name: memory, mountPath: /memory}]}]`
 	const plain, admin = "containers: [{name: c}]", "containers: [{name: c, securityContext: {capabilities: {add: [NET_ADMIN, SYS_RESOURCE]}}}]"
 	for _, c := range []struct{ options, spec, want string }{
 		{`{"devices":["/dev"],"fill":["/dir","/claim"],"imageVolumes":"/claim","existing":["/ro"]}`, mounts, ""},
@@ -36,6 +38,10 @@ containers: [{name: c, volumeMounts: [
 		{`{"fill":["/ro"]}`, mounts, "may write to"},
 		{`{"fill":["/etc/hosts"]}`, mounts, "may write to"},
 		{`{"imageVolumes":"/secret"}`, mounts, "may write to"},
+		{`{"fill":["/memory"]}`, mounts, "not in memory"},
+		{`{"fill":["/empty"]}`, mounts + "\nsecurityContext: {runAsNonRoot: true}", ""},
+		{`{"fill":["/dir"]}`, mounts + "\nsecurityContext: {runAsNonRoot: true}", "runAsNonRoot"},
+		{`{"imageVolumes":"/claim"}`, mounts + "\nsecurityContext: {runAsNonRoot: true}", "runAsNonRoot"},
 		{`{"user":"root"}`, plain + "\nsecurityContext: {runAsNonRoot: true}", "runAsNonRoot"},
 		{`{"user":"root"}`, "containers: [{name: c, securityContext: {runAsUser: 5}}]", "runAsUser"},
 		{`{"user":"me:root"}`, plain, "not the name"},

@@ -80,8 +80,8 @@ type Converted struct {
 	Bundle
 	// Sum is the Dir.Sum of the inputs.
 	Sum string
-	// Writable has the Dir.Name of everything that containers may write to.
-	Writable []string
+	// sources are the paths of the inputs on this server, also of those that do not exist.
+	sources []string
 }
 
 // Refuse returns an error that is the fault of the input.
@@ -179,6 +179,7 @@ func (v *conversion) finish(result *compose.Result) error {
 	v.Bundle = Bundle{Files: map[string][]byte{}, Objects: text.String()}
 	for _, name := range slices.Sorted(maps.Keys(v.read)) {
 		in := v.read[name]
+		v.sources = append(v.sources, v.Source.Dir.join(name))
 		if in.err == nil {
 			v.Files[name] = in.content
 		}

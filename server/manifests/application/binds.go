@@ -3,6 +3,7 @@ package application
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -49,6 +50,7 @@ func (v *conversion) mountFolders(objects []*unstructured.Unstructured, binds []
 			folders = append(folders, name)
 		}
 	}
+	v.Writable = slices.Compact(slices.Sorted(slices.Values(v.Writable)))
 	slices.Sort(folders) // outer ones first
 	for _, folder := range folders {
 		if !Covers(v.Folders, folder) {
@@ -202,6 +204,11 @@ func (v *conversion) standFor(folder, name string) []any {
 	pv := volumeapi.NewVolume(claim.Spec.VolumeName, claim, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: v.Node}}, path)
 	volumeapi.MakeHostPath(pv)
 	pv.TypeMeta, pv.Annotations[volumeapi.AnnotationFolder] = metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolume"}, folder
+	if name == folderClaim {
+		inside := slices.DeleteFunc(append([]string{}, v.Writable...), filepath.IsAbs)
+		text, _ := json.Marshal(inside) // strings cannot fail
+		pv.Annotations[compose.WritableAnnotation] = string(text)
+	}
 	return []any{pv, claim}
 }
 

@@ -24,6 +24,12 @@ func (c *Converter) Check(ctx context.Context, app *Converted, before *fileset.A
 		if other.App.Namespace == app.Namespace {
 			return Refuse("%s has the project name %s too: choose another one with `name:` in the Compose file", fileset.Title(other.Name), app.Namespace)
 		}
+		if path := firstWritable(other.App, app.sources); path != "" && other.App.Node == c.Server {
+			return Refuse("the containers of %s could change %s, and so control the cluster: move it, or add :ro to their mount", fileset.Title(other.Name), path)
+		}
+		if path := firstWritable(&app.App, pathsOf(other.App, slices.Concat(compose.FileNames(), []string{".env"}, other.App.Inputs))); path != "" && other.App.Node == app.Node {
+			return Refuse("its containers could change %s, which %s is made from, and so control the cluster: add :ro, or mount another directory", path, fileset.Title(other.Name))
+		}
 		for _, p := range app.Ports {
 			if other.App.Node == app.Node && slices.ContainsFunc(other.App.Ports, func(o compose.Port) bool { return collides(p, o.Protocol, o.Port, o.HostIP) }) {
 				return taken(p, fileset.Title(other.Name))
@@ -56,6 +62,24 @@ func (c *Converter) Displaced(ctx context.Context, app, before *fileset.App) ([]
 
 func without(list, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(others, s) })
+}
+
+// firstWritable returns the first of some files that the containers of an application can change, "" if there is none.
+func firstWritable(app *fileset.App, files []string) string {
+	dirs := pathsOf(app, app.Writable)
+	for _, file := range files {
+		if Covers(dirs, file) || Covers(dirs, resolve(file)) {
+			return file
+		}
+	}
+	return ""
+}
+
+func pathsOf(app *fileset.App, names []string) (paths []string) {
+	for _, name := range names {
+		paths = append(paths, Dir{Path: app.Dir}.join(name))
+	}
+	return paths
 }
 
 func (c *Converter) checkNamespace(ctx context.Context, app *Converted) error {

@@ -69,6 +69,8 @@ type App struct {
 	// ones have replaced, until somebody accepts that.
 	Volumes   []string `json:"volumes,omitempty"`
 	Displaced []string `json:"displaced,omitempty"`
+	// Writable is everything that its containers may write to, named likewise.
+	Writable []string `json:"writable,omitempty"`
 	// Exposed means that its containers can write to a file that it is converted from.
 	Exposed  bool     `json:"exposed,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`

@@ -33,7 +33,8 @@ func (t *translator) volume(s, owner *service, v types.ServiceVolumeConfig, m *m
 		m.volume, m.subPath = t.projectVolume(s.pod), containeroptions.VolumeDir(owner.container, m.path)
 		t.listVolume(compose.Volume{Service: owner.Name, Target: m.path, Claim: t.projectClaim(), SubPath: m.subPath})
 	}
-	if !options.NoCopy && (isClaim || !m.readOnly) && !slices.Contains(s.options.Fill, m.path) {
+	inMemory := !isClaim && t.Volumes[v.Source].DriverOpts["type"] == "tmpfs"
+	if !options.NoCopy && !inMemory && (isClaim || !m.readOnly) && !slices.Contains(s.options.Fill, m.path) {
 		s.options.Fill = append(s.options.Fill, m.path)
 	}
 }
@@ -61,7 +62,7 @@ func (t *translator) namedVolume(s *service, key string, m *mount) bool {
 		t.nfs(s, key, device, options, m)
 	case kind == "tmpfs":
 		bytes, _ := t.tmpfsOptions(where, v.DriverOpts["o"])
-		t.warn(where, "each service that mounts it has a tmpfs of its own")
+		t.warn(where, "each service that mounts it has a tmpfs of its own, which starts empty")
 		m.volume = t.memoryVolume(s, "/"+key, bytes)
 	case kind != "" || device != "":
 		t.refuse(where+".driver_opts", "only bind, nfs and tmpfs are supported: mount it on the node and bind that, or create a PersistentVolumeClaim %s and set `external: true`", t.claimName(key))
