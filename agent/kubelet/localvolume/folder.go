@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -46,7 +48,7 @@ func (m *Manager) absolute(folder string) string {
 
 // resolve returns the path of a folder without links.
 func (m *Manager) resolve(folder string) (string, error) {
-	if err := mounts.CheckPresent(m.absolute(folder)); err != nil {
+	if err := cmp.Or(mounts.CheckPresent(m.absolute(folder)), m.checkLinks(m.absolute(folder), 0)); err != nil {
 		return "", err
 	}
 	path, err := filepath.EvalSymlinks(m.absolute(folder))
@@ -56,9 +58,45 @@ func (m *Manager) resolve(folder string) (string, error) {
 	return path, err
 }
 
-// LacksFolder reports whether there is nothing at the path of a folder, although its disk is there.
+// checkLinks refuses a path that leads through a link in the folder of a volume, where a container may have made it.
+// Applications often share a tree: one has /srv/media, and another /srv/media/downloads.
+func (m *Manager) checkLinks(path string, depth int) error {
+	const maxDepth = 8
+	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
+		target, err := os.Readlink(path)
+		if err != nil {
+			continue
+		}
+		parent, err := filepath.EvalSymlinks(filepath.Dir(path))
+		if err != nil {
+			return err
+		}
+		if depth > maxDepth || m.isInFolder(parent) {
+			return fmt.Errorf("%s is a symbolic link that a container may have made: if it is yours, mount its target instead", path)
+		}
+		if !filepath.IsAbs(target) {
+			target = filepath.Join(parent, target)
+		}
+		if err := m.checkLinks(filepath.Clean(target), depth+1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isInFolder reports whether a path without links is the folder of one of the node's volumes, or is in one.
+func (m *Manager) isInFolder(path string) bool {
+	places, _ := m.dirs[0].list("", "") // where locateFolder puts them; it may not exist yet
+	return slices.ContainsFunc(places, func(p place) bool {
+		folder, err := filepath.EvalSymlinks(m.absolute(p.folder()))
+		return p.folder() != "" && err == nil && strings.HasPrefix(path+"/", folder+"/")
+	})
+}
+
+// LacksFolder reports whether there is nothing at the path of a folder, although its disk is there and it could be made.
 func (m *Manager) LacksFolder(folder string) bool {
-	return !exists(m.absolute(folder)) && mounts.CheckPresent(m.absolute(folder)) == nil
+	path := m.absolute(folder)
+	return !exists(path) && mounts.CheckPresent(path) == nil && m.checkLinks(path, 0) == nil
 }
 
 // locateFolder is Locate for a volume that stands for a folder. The caller holds m.mu.

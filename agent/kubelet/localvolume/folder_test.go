@@ -1,6 +1,7 @@
 package localvolume
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -75,4 +76,38 @@ func TestFolderIsNeverLost(t *testing.T) {
 	must(EraseAll(n.cfg.DataDir))
 	has("wiki/page", "old")
 	has(".wiki.replaced-*/page", "new")
+}
+
+// TestFolderBehindLink lets the container of one application replace a directory that another one mounts.
+func TestFolderBehindLink(t *testing.T) {
+	n, claim := newNode(t, Options{}), &corev1.PersistentVolumeClaim{}
+	root, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	locate := func(volume, folder string) (string, error) {
+		pv := volumeapi.NewVolume(volume, claim, &corev1.Node{}, filepath.Join(n.dir, volumedata.DirectoryName("apps", "bind", volume)))
+		pv.Annotations[volumeapi.AnnotationFolder] = filepath.Join(root, folder)
+		return n.Locate(claim, pv)
+	}
+	if _, err := locate("pvc-00000000-0000-0000-0000-000000000001", "media"); err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(os.Mkdir(root+"/etc", 0o700), os.Symlink("../etc", root+"/media/planted"),
+		os.Symlink("media", root+"/own"), os.Symlink("media/planted", root+"/onward"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const other = "pvc-00000000-0000-0000-0000-000000000002"
+	for _, folder := range []string{"media/planted", "media/planted/new", "own/planted", "onward"} {
+		if path, err := locate(other, folder); err == nil || !strings.Contains(err.Error(), "symbolic link") {
+			t.Errorf("%s leads to %q: %v", folder, path, err)
+		}
+	}
+	if exists(root + "/etc/new") {
+		t.Error("a directory was made behind the link")
+	}
+	if path, err := locate(other, "own/films"); path != root+"/media/films" {
+		t.Errorf("the administrator's link leads to %q: %v", path, err)
+	}
 }
