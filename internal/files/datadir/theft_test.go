@@ -17,6 +17,7 @@ var afterTheft = map[string][]string{
 	"only used once":                            in(PKIDir, "replacing.json", "handover.key"),
 	"has copies of what is replaced":            {StoreDir + "/state/", StoreDir + "/raft/", StoreDir + "/seed.state", ReplacingDir, BackupsDir + "/", PassphrasesDir + "/", ReplacedDir + "/"},
 	"has no token, and follows the user's file": {LastGoodConfigFile},
+	"has names, and hashes of stored objects":   {"imports/*.json"},
 	"only an agent has it":                      {"agent/offline.db"},
 	"the users' data, which the command names":  {"pods/", "logs/", "containerd/", "kubelet/", "audit/"},
 	"not secret": slices.Concat(
