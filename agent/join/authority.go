@@ -76,6 +76,9 @@ func fetchAuthorities(ctx context.Context, dial dialer, server string, clock *se
 	return certs, nil
 }
 
+// ErrOtherCluster is in the error about a token that names none of the server's CAs. Its text is the advice.
+var ErrOtherCluster = errors.New("check --server, or create a new token on that server with `skiff token create`")
+
 // matchToken returns the certificate whose hash is in the token.
 func matchToken(certs []*x509.Certificate, server string, token pki.Token) (*x509.Certificate, error) {
 	var errs []error
@@ -89,5 +92,5 @@ func matchToken(certs []*x509.Certificate, server string, token pki.Token) (*x50
 	if len(errs) > 1 {
 		errs = []error{errors.New("none of the server's CAs match the hash in the token: the token is for another cluster")}
 	}
-	return nil, refused("https://%s: %w; check --server, or create a new token on that server with `skiff token create`", server, errs[0])
+	return nil, refused("https://%s: %w; %w", server, errs[0], ErrOtherCluster)
 }

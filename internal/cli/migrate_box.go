@@ -39,6 +39,8 @@ type k3sBox struct {
 	k3sLook
 	// stopped is when the applications went down, and ready when they were back; zero if this process has not seen that.
 	stopped, ready time.Time
+	// wasDown is set if they were down before, as after a reboot without a server of k3s.
+	wasDown bool
 	// joinToken is that of a further box, and containerd is set if this process runs that of k3s.
 	joinToken  string
 	containerd *exec.Cmd
@@ -240,7 +242,11 @@ func (b *k3sBox) StopK3s(ctx context.Context) error {
 		ownSocket = runtime.Socket
 	}
 	if b.parsed.box.Node {
-		if err := b.withRuntime(func(r halt.Runtime) error { return halt.StopPods(ctx, r, kubeletDir, b.show.Note) }); err != nil {
+		if err := b.withRuntime(func(r halt.Runtime) error {
+			running, err := halt.Running(ctx, r)
+			b.wasDown = err != nil || len(running) == 0
+			return halt.StopPods(ctx, r, kubeletDir, b.show.Note)
+		}); err != nil {
 			return err
 		}
 	}

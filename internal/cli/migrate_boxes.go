@@ -22,7 +22,7 @@ const askPatience, movePatience = 15 * time.Second, 2 * time.Minute
 func (b *k3sBox) ask(ctx context.Context, action handover.Action, patience time.Duration) (handover.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	q := handover.Request{Action: action, Node: b.journal.Node, Role: string(b.journal.Role)}
+	q := handover.Request{Action: action, Node: b.journal.Node, Role: string(b.journal.Role), OtherBoxes: b.journal.OtherBoxes}
 	if b.journal.Line != nil {
 		return askWithLine(ctx, b.journal.Line, q)
 	}
@@ -147,12 +147,12 @@ func explainUndo(err error) error {
 	return fmt.Errorf("without a server of Skiff, it is not known whether applications would run twice: %w\nnothing was changed; start the servers, or, %s", err, force)
 }
 
-// finishAmongBoxes ends the way back for all boxes.
-func (b *k3sBox) finishAmongBoxes(ctx context.Context) error {
-	if !b.journal.OtherBoxes || b.journal.Phase != move.Moved {
+// finishAmongBoxes ends the way back for all boxes or, with CheckFinish, asks whether it may.
+func (b *k3sBox) finishAmongBoxes(ctx context.Context, action handover.Action) error {
+	if b.c.Bool("force") || !b.journal.OtherBoxes || b.journal.Phase != move.Moved {
 		return nil
 	}
-	_, err := b.ask(ctx, handover.Finish, askPatience)
+	_, err := b.ask(ctx, action, askPatience)
 	switch {
 	case err == nil:
 		return nil

@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -38,10 +40,18 @@ func parseSettings(as datadir.Role, values map[string]any) (p parsedSettings, er
 		} else if p.server, err = serverConfig(c); err == nil {
 			p.box = boxOfServer(c, &p.server)
 		}
+		if located := locate(c, err); isInFile(located, c.String(flagConfig)) {
+			return located
+		}
 		return err
 	}
 	err = app.Run([]string{"skiff", string(as)})
 	return p, err
+}
+
+// isInFile reports whether an error is about a setting in a configuration file.
+func isInFile(err error, path string) bool {
+	return err != nil && strings.HasPrefix(err.Error(), path+": ")
 }
 
 func (b *k3sBox) target() k3s.Target {
@@ -68,6 +78,9 @@ func (b *k3sBox) convertSettings(context.Context) (err error) {
 		return err
 	})
 	b.block(b.settings.Blockers())
+	if cause := errors.Unwrap(err); isInFile(cause, install.ConfigFile) {
+		return fmt.Errorf("%w\ncorrect that file; it needs none of the settings of k3s, which the move converts by itself", cause)
+	}
 	return err
 }
 

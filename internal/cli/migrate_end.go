@@ -18,6 +18,7 @@ import (
 	"skiff/internal/host/runstate"
 	"skiff/internal/migrate/move"
 	"skiff/internal/printable"
+	"skiff/internal/protocol/handover"
 	"skiff/runtime/instance"
 )
 
@@ -137,22 +138,26 @@ func finishMigration(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	box := newK3sBox(c, j)
+	if !c.Bool(flagDryRun) { // before the question
+		if err := box.finishAmongBoxes(c.Context, handover.CheckFinish); err != nil {
+			return err
+		}
+	}
 	if writeRemovals(c.Context, c.App.Writer, j); c.Bool(flagDryRun) {
 		return nil
 	}
 	if err := agree(c); err != nil {
 		return err
 	}
-	if !c.Bool("force") {
-		if err := newK3sBox(c, j).finishAmongBoxes(c.Context); err != nil {
-			return err
-		}
+	if err := box.finishAmongBoxes(c.Context, handover.Finish); err != nil {
+		return err
 	}
 	if err := j.Finish(service.record.Program); err != nil {
 		return fmt.Errorf("%w; correct that, and run `skiff migrate finish` again", err)
 	}
 	fmt.Fprintln(c.App.Writer, "The move is finished.")
-	err = errors.Join(service.system.Reload(c.Context, newK3sBox(c, j).k3sService()), atomicfile.Remove(digestsFile), atomicfile.Remove(migrationLog), os.Remove(lock.Name()))
+	err = errors.Join(service.system.Reload(c.Context, box.k3sService()), atomicfile.Remove(digestsFile), atomicfile.Remove(migrationLog), os.Remove(lock.Name()))
 	_ = os.Remove(move.Dir) // it stays if an undo has saved objects
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -59,6 +60,8 @@ func askWithLine(ctx context.Context, line *move.Line, q handover.Request) (answ
 	switch {
 	case err == nil:
 		return answer, json.Unmarshal(body, &answer)
+	case errors.Is(err, join.ErrOtherCluster) && q.Action == handover.Describe:
+		return answer, handover.Refusal("this line is from an earlier attempt, or for another cluster: `skiff status` on a server that has moved prints the right one")
 	case ctx.Err() != nil:
 		return answer, fmt.Errorf("no answer from %s: check the network, and run `skiff status` there", line.Server)
 	}
@@ -88,6 +91,7 @@ func (b *k3sBox) reportNode(r *moveReport) {
 	for _, workload := range slices.Sorted(maps.Keys(b.described.Plan.Ready)) {
 		r.comes.detailf("%s", workload)
 	}
+	r.outlook = fmt.Sprintf("The applications on this box stop, and start again in Skiff. If they are not ready after %s, it goes back to k3s,\nwhich cannot start them while its servers run Skiff.", b.journal.Timeout)
 	if len(b.described.Waiting) > 0 {
 		r.outlook = "The applications on this box stop, and start again in Skiff. They may need the boxes that are still to move: " + strings.Join(b.described.Waiting, ", ") + "."
 	}

@@ -246,7 +246,7 @@ func (b *k3sBox) reportEnd(ctx context.Context) error {
 		return stateError(b.journal)
 	}
 	down := ""
-	if !b.stopped.IsZero() {
+	if !b.stopped.IsZero() && !b.wasDown {
 		down = fmt.Sprintf(" The applications were down for at most %.0f s.", b.ready.Sub(b.stopped).Seconds())
 	}
 	fmt.Fprintf(w, "\nThis box has moved to Skiff.%s\n", down)

@@ -23,13 +23,13 @@ func (b Box) others(context.Context) Result {
 	case err != nil:
 		return warn(err.Error(), "cannot list processes")
 	case running != nil && b.Service:
-		return fail(running.Name+" runs (process "+running.PID+")", "two nodes on one box interfere with each other; remove it: "+running.Of.Remove)
+		return fail(running.Name+" runs (process "+running.PID+")", "two nodes on one box interfere with each other; "+running.Of.Advice)
 	case running != nil:
 		return warn(running.Name+" runs (process "+running.PID+")", "stop and disable it: two nodes on one box interfere with each other")
 	case b.Service:
 		for _, d := range distribution.All {
 			if d.Installed() {
-				return fail(d.Name+" is installed ("+d.Data+")", "it would interfere after a reboot; remove it: "+d.Remove)
+				return fail(d.Name+" is installed ("+d.Data+")", "it would interfere after a reboot; "+d.Advice)
 			}
 		}
 	}

@@ -19,6 +19,7 @@ import (
 
 	"skiff/internal/cli/install"
 	"skiff/internal/files/datadir"
+	"skiff/internal/host/distribution"
 	"skiff/internal/host/initsystem"
 	"skiff/internal/host/runstate"
 	"skiff/runtime/instance"
@@ -40,6 +41,8 @@ type Instance struct {
 	Start, Stop, Log string
 	// installed is the role of the service, "" if there is none.
 	installed datadir.Role
+	// hasK3s is set if k3s is installed on a box without a server or agent.
+	hasK3s bool
 }
 
 func runDir(dataDir string) string { return instance.Of(dataDir).RunDir() }
@@ -56,6 +59,7 @@ func ReadInstance(dataDir string) (Instance, error) {
 	i.Running = i.State != nil && i.State.Running()
 	i.Start = "skiff " + string(i.Role())
 	i.findService("/", initsystem.Detect())
+	i.hasK3s = i.Role() == "" && distribution.K3s().Installed()
 	if !i.Running && !i.Hidden {
 		// A process of an earlier version publishes no state.
 		var owner *datadir.Owner

@@ -105,6 +105,8 @@ func process(o *Options, r *Report) []health.Problem {
 	switch {
 	case r.hidden:
 		return down("CheckFailed", "only root may see what is running on this box", "run this with sudo")
+	case i.Role() == "" && i.hasK3s:
+		return down("NotRunning", "this box has k3s", "to move to Skiff, or see what that would do: skiff migrate k3s --dry-run")
 	case i.Role() == "":
 		return down("NotRunning", "nothing is running", "to start a cluster: skiff install; to join one: skiff install --server URL --token TOKEN")
 	case !i.Running:

@@ -268,3 +268,9 @@ func TestInstalledService(t *testing.T) {
 		t.Errorf("another data directory: %+v", other)
 	}
 }
+
+func TestBoxWithK3s(t *testing.T) {
+	if got := text(t, Look(t.Context(), Options{Instance: Instance{hasK3s: true}})); !strings.Contains(got, "skiff migrate k3s") || strings.Contains(got, "skiff install") {
+		t.Error(got)
+	}
+}

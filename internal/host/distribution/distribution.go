@@ -17,20 +17,20 @@ type Distribution struct {
 	Name string
 	// processes are the names of its node agent's process.
 	processes []string
-	// Data exists as long as the distribution is installed, and Remove is the command that removes it,
+	// Data exists as long as the distribution is installed, and Advice says how to get rid of it,
 	// with what that costs.
-	Data, Remove string
+	Data, Advice string
 }
 
 const deletesData = ", which deletes its cluster and may delete its volumes: copy those elsewhere first"
 
 // All lists the other distributions.
 var All = []Distribution{
-	{"k3s", []string{"k3s", "k3s-server", "k3s-agent"}, "/var/lib/rancher/k3s", "k3s-uninstall.sh, which deletes its volumes; or keep them and its applications with `skiff migrate k3s`"},
-	{"RKE2", []string{"rke2"}, "/var/lib/rancher/rke2", "rke2-uninstall.sh" + deletesData},
-	{"k0s", []string{"k0s"}, "/var/lib/k0s", "k0s stop; k0s reset" + deletesData},
-	{"MicroK8s", []string{"kubelite"}, "/var/snap/microk8s", "snap remove --purge microk8s" + deletesData},
-	{"a kubelet", []string{"kubelet"}, "/etc/kubernetes/kubelet.conf", "kubeadm reset" + deletesData},
+	{"k3s", []string{"k3s", "k3s-server", "k3s-agent"}, "/var/lib/rancher/k3s", "take its applications and volumes over with `skiff migrate k3s`; or remove it: k3s-uninstall.sh, which deletes its volumes"},
+	{"RKE2", []string{"rke2"}, "/var/lib/rancher/rke2", "remove it: rke2-uninstall.sh" + deletesData},
+	{"k0s", []string{"k0s"}, "/var/lib/k0s", "remove it: k0s stop; k0s reset" + deletesData},
+	{"MicroK8s", []string{"kubelite"}, "/var/snap/microk8s", "remove it: snap remove --purge microk8s" + deletesData},
+	{"a kubelet", []string{"kubelet"}, "/etc/kubernetes/kubelet.conf", "remove it: kubeadm reset" + deletesData},
 }
 
 // volumesDir is the directory in Data that may be left for Skiff to take over. Only k3s has one.

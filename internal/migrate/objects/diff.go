@@ -11,6 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"skiff/internal/protocol/ingressconfig"
 )
 
 // Digests has a hash of each object, by its Ref.String. The object's UID salts it.
@@ -30,7 +32,7 @@ func Digest(objects []Object) Digests {
 		e := &entry{Object: o, meta: o.Meta()}
 		isMade := metav1.GetControllerOfNoCopy(e.meta) != nil && o.Is("pods", "replicasets.apps", "controllerrevisions.apps", "jobs.batch")
 		isInstalled := e.meta.Annotations["skiff.io/digest"] != "" || isDefault(e) && !isEdited(e)
-		if isMade || isInstalled || isForJoining(o) || d.isDerived(e) || o.Is("leases.coordination.k8s.io") || o.Is("configmaps") && o.Name == "kube-root-ca.crt" {
+		if isMade || isInstalled || isForJoining(o) || isForIngress(e) || d.isDerived(e) || o.Is("leases.coordination.k8s.io") || o.Is("configmaps") && o.Name == "kube-root-ca.crt" {
 			continue
 		}
 		content := o.Unstructured().Object
@@ -50,6 +52,11 @@ func Digest(objects []Object) Digests {
 func isForJoining(o Object) bool {
 	return o.Namespace == metav1.NamespaceSystem &&
 		(o.Is("configmaps") && strings.HasPrefix(o.Name, "skiff-node-key.") || o.Is("secrets") && strings.HasPrefix(o.Name, "bootstrap-token-"))
+}
+
+// isForIngress reports whether an object has the proxy's configuration, which changes with the nodes.
+func isForIngress(e *entry) bool {
+	return e.Is("secrets") && e.Namespace == ingressconfig.Namespace && e.meta.Labels[ingressconfig.ManagedByLabel] == ingressconfig.ManagedBy
 }
 
 func isConditionTaint(taint map[string]any) bool {

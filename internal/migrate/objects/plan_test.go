@@ -111,6 +111,7 @@ func TestDiff(t *testing.T) {
 - {apiVersion: apps/v1, kind: Deployment, metadata: {namespace: a, name: web, resourceVersion: "2"}, status: {replicas: 2}}
 - {apiVersion: v1, kind: Pod, metadata: {namespace: a, name: web-1, ownerReferences: [{kind: ReplicaSet, controller: true}]}}
 - {apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: middlewares.traefik.io, annotations: {skiff.io/digest: x}}}
+- {apiVersion: v1, kind: Secret, metadata: {namespace: kube-system, name: skiff-ingress-ports, labels: {app.kubernetes.io/managed-by: ingress.skiff.io}}}
 - {apiVersion: v1, kind: Endpoints, metadata: {namespace: a, name: web}}
 - {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {namespace: a, name: leader}}
 `)

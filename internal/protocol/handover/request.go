@@ -42,6 +42,8 @@ const (
 	Verify Action = "verify"
 	// Complete makes the node Moved.
 	Complete Action = "complete"
+	// CheckFinish refuses like Finish, and changes nothing.
+	CheckFinish Action = "check-finish"
 	// Finish ends the way back for all boxes, unless some have not moved.
 	Finish Action = "finish"
 )
@@ -63,6 +65,8 @@ type Request struct {
 	Token string `json:"token,omitempty"`
 	// Secret is chosen by the box. Unlike Token, it is not in a shell's history.
 	Secret string `json:"secret,omitempty"`
+	// OtherBoxes is set if k3s had further boxes.
+	OtherBoxes bool `json:"otherBoxes,omitempty"`
 }
 
 // Response has the fields that the Action names.

@@ -83,28 +83,34 @@ func (s *Service) setNotReady(ctx context.Context, node string) error {
 }
 
 // checkUndo refuses the undo of the first box, which thaws k3s, while Skiff can run pods on another.
-func (s *Service) checkUndo(ctx context.Context, first string) error {
+func (s *Service) checkUndo(ctx context.Context, q handover.Request) error {
 	nodes, err := s.nodes(ctx)
 	if err != nil {
 		return err
 	}
-	if others := names(nodes, first, func(n *corev1.Node) bool { return handover.PhaseOf(n) == "" }); len(others) > 0 {
+	if others := names(nodes, q.Node, func(n *corev1.Node) bool { return handover.PhaseOf(n) == "" }); len(others) > 0 {
+		if q.OtherBoxes && !slices.ContainsFunc(nodes, func(n *corev1.Node) bool { return handover.PhaseOf(n) != "" }) {
+			return refuse("there is no way back to k3s, because `skiff migrate finish` on another box has ended it for all: run that here too")
+		}
 		return refuse("Skiff also runs on %s, with no way back to k3s, so applications would run twice: run `skiff uninstall` there first", texts.Some(others, maxNames))
 	}
-	if others := names(nodes, first, func(n *corev1.Node) bool { return handover.PhaseOf(n) != handover.Waiting }); len(others) > 0 {
+	if others := names(nodes, q.Node, func(n *corev1.Node) bool { return handover.PhaseOf(n) != handover.Waiting }); len(others) > 0 {
 		return refuse("this box must go back last, or applications would run twice: first run `skiff migrate undo` on %s", texts.Some(others, maxNames))
 	}
 	return nil
 }
 
 // finish removes the records of the move. Without one box, k3s is no longer a cluster to go back to.
-func (s *Service) finish(ctx context.Context) error {
+func (s *Service) finish(ctx context.Context, q handover.Request) error {
 	nodes, err := s.nodes(ctx)
 	if err != nil {
 		return err
 	}
 	if held := names(nodes, "", handover.IsHeld); len(held) > 0 {
 		return refuse("not all boxes have moved yet: `skiff status` on a server says how to move or give up %s", texts.Some(held, maxNames))
+	}
+	if q.Action == handover.CheckFinish {
+		return nil
 	}
 	for _, n := range nodes {
 		if handover.PhaseOf(n) == "" {

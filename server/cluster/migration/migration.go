@@ -82,9 +82,9 @@ func (s *Service) serveAdmin(ctx context.Context, q handover.Request) (handover.
 		}
 		return handover.Response{}, err
 	case handover.CheckUndo:
-		return handover.Response{}, s.checkUndo(ctx, q.Node)
-	case handover.Finish:
-		return handover.Response{}, s.finish(ctx)
+		return handover.Response{}, s.checkUndo(ctx, q)
+	case handover.CheckFinish, handover.Finish:
+		return handover.Response{}, s.finish(ctx, q)
 	}
 	return handover.Response{}, refuse("unknown action %q", q.Action)
 }
@@ -112,8 +112,8 @@ func (s *Service) serveBox(ctx context.Context, q handover.Request) (answer hand
 		return answer, s.takeBack(ctx, n)
 	case handover.Returned:
 		return answer, s.returned(ctx, n)
-	case handover.Finish:
-		return answer, s.finish(ctx)
+	case handover.CheckFinish, handover.Finish:
+		return answer, s.finish(ctx, q)
 	}
 	return answer, refuse("unknown action %q", q.Action)
 }
@@ -121,12 +121,12 @@ func (s *Service) serveBox(ctx context.Context, q handover.Request) (answer hand
 // notMoving answers a request about a node that takes part in no move, or no longer does.
 func notMoving(q handover.Request) error {
 	switch q.Action {
-	case handover.Complete, handover.Finish, handover.Returned:
+	case handover.Complete, handover.CheckFinish, handover.Finish, handover.Returned:
 		return nil
 	case handover.Describe, handover.Begin:
 		return errToken(q)
 	}
-	return refuse("node %q was deleted, or the move was finished on another box, so Skiff may be running what k3s has on this one", q.Node)
+	return refuse("node %q was deleted, or the move was finished on another box, so Skiff may be running what k3s has on this one; to stay with Skiff, run `skiff migrate finish`", q.Node)
 }
 
 func (s *Service) cachedNodes() []*corev1.Node {

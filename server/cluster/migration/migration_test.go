@@ -195,12 +195,19 @@ func TestWayBack(t *testing.T) {
 
 	c.begin()
 	c.asC(Complete, "")
+	c.asC(CheckFinish, "give up b")
 	c.asC(Finish, "give up b")
 	c.must(nil, c.s.Client.CoreV1().Nodes().Delete(t.Context(), "b", metav1.DeleteOptions{}))
+	c.ask(AdminPath, Request{Action: CheckFinish}, "")
+	c.asC(CheckFinish, "")
+	c.ask(AdminPath, undo, "must go back last")
 	c.ask(AdminPath, Request{Action: Finish}, "")
+	c.asC(CheckFinish, "")
 	c.asC(Finish, "")
 	c.asC(Return, "was finished on another box")
 	c.ask(AdminPath, undo, "also runs on c, with no way back")
+	undo.OtherBoxes = true
+	c.ask(AdminPath, undo, "has ended it for all")
 }
 
 // TestAsk sends a refusal through client-go.

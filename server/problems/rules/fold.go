@@ -44,13 +44,18 @@ func fold(findings []*finding) ([]health.Problem, map[string]bool) {
 			continue
 		}
 		p := &list[index[f.root().ID()]]
-		if absorb(p, f); f.advises && !symptoms[f.ID()] && len(p.Symptoms) < maxSymptoms {
+		if absorb(p, f); f.advises && !misleads(f.Name, p.Name) && !symptoms[f.ID()] && len(p.Symptoms) < maxSymptoms {
 			p.Symptoms = append(p.Symptoms, f.Severity.Problem(f.Name, f.Cause, f.Advice).Quoting(f.Detail))
 		}
 		symptoms[f.ID()] = true
 	}
 	slices.SortStableFunc(list, func(a, b health.Problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	return list, symptoms
+}
+
+// misleads reports whether the advice of a symptom is wrong for its cause: a box that k3s has is neither lost, nor can it finish.
+func misleads(symptom, cause string) bool {
+	return cause == "NodeNotMoved" && (symptom == "VolumeUnreachable" || symptom == "MigrationUnfinished")
 }
 
 // link sets the causes. It goes backwards, so that in a cycle, the finding of the earliest rule remains.

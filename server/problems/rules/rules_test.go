@@ -72,3 +72,12 @@ func TestTenThousandFailingPods(t *testing.T) {
 		t.Errorf("%d more problems, beginning with %+v", len(rest), rest[:min(len(rest), 2)])
 	}
 }
+
+func TestVolumesOfBoxWithK3sAreNotLost(t *testing.T) {
+	c := snapshot(t, `
+checked: [{name: VolumeUnreachable, severity: critical, objects: [{apiVersion: v1, kind: Node, name: b}]}]
+nodes: [{metadata: {name: b, annotations: {skiff.io/migration: Waiting}}}]`)
+	if got := Evaluate(c).Problems; len(got) != 1 || len(got[0].Symptoms) > 0 {
+		t.Errorf("got %+v", got)
+	}
+}
