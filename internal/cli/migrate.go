@@ -98,6 +98,8 @@ func migrateK3s(c *cli.Context) error {
 		return err
 	case c.Duration("timeout") <= 0:
 		return usagef("timeout: must be positive, such as 10m")
+	case j != nil && j.Line == nil && c.IsSet("server"):
+		return errors.New("the move has begun on this box, and this line is for another: run it on the box that `skiff status` names above it")
 	case j != nil && (j.Phase == move.Verifying || j.Phase == move.Moved && j.OtherBoxes) && !c.Bool(flagDryRun):
 		return followDetached(c, resumeArgs()...)
 	case j != nil:

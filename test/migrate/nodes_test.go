@@ -174,6 +174,8 @@ func TestServerAndAgent(t *testing.T) {
 		t.Errorf("another line in\n%s", status)
 	}
 
+	f.refuses(one, line, "this line is for another")
+
 	// Nothing makes Skiff replace what k3s runs, and k3s's kubelet does not count.
 	const held = "k3s may still be running"
 	f.refuses(one, "skiff kubectl delete pod -l app=roams-two --force", held)
