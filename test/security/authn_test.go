@@ -46,7 +46,7 @@ func TestOutsiders(t *testing.T) {
 
 	t.Run("people", func(t *testing.T) { people(t, h, id) })
 	t.Run("anonymous", func(t *testing.T) {
-		anonymous(t, h, []string{"/cacerts", "/skiff/v1/servers", "/healthz", "/livez", "/readyz", "/version"})
+		anonymous(t, h, []string{"/cacerts", "/skiff/v1/servers", "/skiff/v1/migration/box", "/healthz", "/livez", "/readyz", "/version"})
 	})
 	t.Run("pods", func(t *testing.T) { defaultsOfPods(t, h) })
 
@@ -62,7 +62,7 @@ func TestOutsiders(t *testing.T) {
 	h.Stop()
 	h.Start(append(flags, "--anonymous-auth=false")...)
 	host.New(t, host.Config{Network: network, NodeName: "second"}).StartAgent(h)
-	t.Run("nobody", func(t *testing.T) { anonymous(t, h, []string{"/cacerts", "/skiff/v1/servers"}) })
+	t.Run("nobody", func(t *testing.T) { anonymous(t, h, []string{"/cacerts", "/skiff/v1/servers", "/skiff/v1/migration/box"}) })
 	t.Run("another server", func(t *testing.T) {
 		other := host.New(t, host.Config{Network: network, NodeName: "third"})
 		other.Start("--server", h.URL(), "--token", strings.TrimSpace(h.Skiff("token", "create", "--role", "server")))

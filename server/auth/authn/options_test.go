@@ -19,14 +19,14 @@ kind: AuthenticationConfiguration
 // paths for joining never need them.
 func TestOpenPaths(t *testing.T) {
 	for _, c := range []struct{ flag, file, want string }{
-		{"", "", "/cacerts /skiff/v1/servers /healthz /livez /readyz /version"},
+		{"", "", "/cacerts /skiff/v1/servers /skiff/v1/migration/box /healthz /livez /readyz /version"},
 		{"true", "", ""}, // all
-		{"false", "", "/cacerts /skiff/v1/servers"},
-		{"", structured, "/cacerts /skiff/v1/servers /healthz /livez /readyz /version"},
-		{"", structured + "anonymous: {enabled: false}", "/cacerts /skiff/v1/servers"},
+		{"false", "", "/cacerts /skiff/v1/servers /skiff/v1/migration/box"},
+		{"", structured, "/cacerts /skiff/v1/servers /skiff/v1/migration/box /healthz /livez /readyz /version"},
+		{"", structured + "anonymous: {enabled: false}", "/cacerts /skiff/v1/servers /skiff/v1/migration/box"},
 		{"", structured + "anonymous: {enabled: true}", ""},
-		{"", structured + "anonymous: {enabled: true, conditions: [{path: /livez}, {path: /openid/v1/jwks}]}", "/cacerts /skiff/v1/servers /livez /openid/v1/jwks"},
-		{"false", structured, "/cacerts /skiff/v1/servers"},
+		{"", structured + "anonymous: {enabled: true, conditions: [{path: /livez}, {path: /openid/v1/jwks}]}", "/cacerts /skiff/v1/servers /skiff/v1/migration/box /livez /openid/v1/jwks"},
+		{"false", structured, "/cacerts /skiff/v1/servers /skiff/v1/migration/box"},
 	} {
 		a := Options{Anonymous: c.flag, Text: c.file}
 		cfg, err := a.Configuration("cluster.local")
