@@ -62,7 +62,9 @@ func TestOutsiders(t *testing.T) {
 	h.Stop()
 	h.Start(append(flags, "--anonymous-auth=false")...)
 	host.New(t, host.Config{Network: network, NodeName: "second"}).StartAgent(h)
-	t.Run("nobody", func(t *testing.T) { anonymous(t, h, []string{"/cacerts", "/skiff/v1/servers", "/skiff/v1/migration/box"}) })
+	t.Run("nobody", func(t *testing.T) {
+		anonymous(t, h, []string{"/cacerts", "/skiff/v1/servers", "/skiff/v1/migration/box"})
+	})
 	t.Run("another server", func(t *testing.T) {
 		other := host.New(t, host.Config{Network: network, NodeName: "third"})
 		other.Start("--server", h.URL(), "--token", strings.TrimSpace(h.Skiff("token", "create", "--role", "server")))
