@@ -226,37 +226,6 @@ describe("the dashboard", () => {
     await see("<b>attic</b>");
   });
 
-  it("runs a pasted Compose file, changes it and removes it", async () => {
-    const image = kubectl("get deployment wiki -o jsonpath={.spec.template.spec.containers[0].image}");
-    const web = `  web: {image: "${image}", command: [sleep, "999"], environment: [WORD=$WORD], volumes: ["./data:/data"]}\n`;
-    const inPasted = (args: string) => kubectl(`${args} --namespace pasted`);
-    await go("create");
-    await page.getByRole("link", { name: "Compose application" }).click();
-    await page.getByLabel("Name, which").fill("pasted");
-    await page.getByLabel("compose.yaml").fill(`services:\n${web}  old: {image: "${image}", command: [sleep, "999"]}`);
-    await press("Review changes");
-    await see(/WORD.*not set/);
-    await page.getByLabel("Variables").fill("WORD=één");
-    await look("compose");
-    await press("Review changes");
-    await see("Deployment old");
-    await confirm("Apply");
-    inPasted("rollout status deployment/web --timeout 1m");
-    await go("compose");
-    await page.getByRole("link", { name: "pasted", exact: true }).click();
-    await button("Remove").waitFor();
-    assert.equal(await page.getByLabel("Variables").inputValue(), "WORD=één");
-    await page.getByLabel("compose.yaml").fill(`services:\n${web}`);
-    await press("Review changes");
-    await confirm("Apply");
-    assert.equal(inPasted("get deployments -o name"), "deployment.apps/web");
-    await go("compose/pasted");
-    await press("Remove");
-    await confirm("Remove");
-    assert.match(inPasted("get deployments,services,secrets,pvc -o name"), /^persistentvolumeclaim\S+$/);
-    inPasted("delete pods --all --now");
-  });
-
   it("says what is wrong, also in the dark and on a phone", async () => {
     await go("");
     await see("container main keeps exiting with code 3");
@@ -306,6 +275,38 @@ describe("the dashboard", () => {
     await page.getByRole("dialog").locator("option").waitFor({ state: "attached" });
     await confirm("Restore");
     kubectl("wait --for create events --field-selector reason=Transferred --timeout 1m");
+  });
+
+  // Its PVC stays, so it follows the cases that press the buttons of the last volume.
+  it("runs a pasted Compose file, changes it and removes it", async () => {
+    const image = kubectl("get deployment wiki -o jsonpath={.spec.template.spec.containers[0].image}");
+    const web = `  web: {image: "${image}", command: [sleep, "999"], environment: [WORD=$WORD], volumes: ["./data:/data"]}\n`;
+    const inPasted = (args: string) => kubectl(`${args} --namespace pasted`);
+    await go("create");
+    await page.getByRole("link", { name: "Compose application" }).click();
+    await page.getByLabel("Name, which").fill("pasted");
+    await page.getByLabel("compose.yaml").fill(`services:\n${web}  old: {image: "${image}", command: [sleep, "999"]}`);
+    await press("Review changes");
+    await see(/WORD.*not set/);
+    await page.getByLabel("Variables").fill("WORD=één");
+    await look("compose");
+    await press("Review changes");
+    await see("Deployment old");
+    await confirm("Apply");
+    inPasted("rollout status deployment/web --timeout 1m");
+    await go("compose");
+    await page.getByRole("link", { name: "pasted", exact: true }).click();
+    await button("Remove").waitFor();
+    assert.equal(await page.getByLabel("Variables").inputValue(), "WORD=één");
+    await page.getByLabel("compose.yaml").fill(`services:\n${web}`);
+    await press("Review changes");
+    await confirm("Apply");
+    assert.equal(inPasted("get deployments -o name"), "deployment.apps/web");
+    await go("compose/pasted");
+    await press("Remove");
+    await confirm("Remove");
+    assert.match(inPasted("get deployments,services,secrets,pvc -o name"), /^persistentvolumeclaim\S+$/);
+    inPasted("delete pods --all --now");
   });
 
   it("shows charts and manifests that fail", async () => {
