@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"skiff/internal/files/paths"
 	"skiff/internal/files/safepath"
 	"skiff/internal/migrate/intake"
 	"skiff/internal/printable"
@@ -79,11 +79,6 @@ func (p *planner) checkDaemon(ctx context.Context) error {
 	return nil
 }
 
-func resolve(path string) string {
-	target, _ := filepath.EvalSymlinks(path)
-	return cmp.Or(target, path)
-}
-
 // findContainers goes by the folder, because the project may have been named with -p.
 func (p *planner) findContainers(ctx context.Context) error {
 	all, err := p.Docker.containers(ctx)
@@ -92,7 +87,7 @@ func (p *planner) findContainers(ctx context.Context) error {
 	}
 	projects := map[string]bool{}
 	for _, c := range all {
-		if dir := c.Config.Labels[labelDir]; dir != "" && resolve(dir) == p.Record.Dir {
+		if dir := c.Config.Labels[labelDir]; dir != "" && paths.Resolve(dir) == p.Record.Dir {
 			projects[c.Config.Labels[labelProject]] = true
 		}
 	}
@@ -168,7 +163,7 @@ func (p *planner) convert(ctx context.Context) error {
 		return err
 	}
 	for _, file := range files {
-		p.files = append(p.files, resolve(file))
+		p.files = append(p.files, paths.Resolve(file))
 	}
 	p.checkFiles()
 	services, everything := slices.Clone(result.Services), (*compose.Result)(nil)
@@ -245,7 +240,7 @@ func (p *planner) checkFiles() {
 				if !filepath.IsAbs(file) {
 					file = filepath.Join(p.Record.Dir, file)
 				}
-				if _, err := os.Stat(file); err == nil && !slices.Contains(p.files, resolve(file)) {
+				if _, err := os.Stat(file); err == nil && !slices.Contains(p.files, paths.Resolve(file)) {
 					p.Report.Add(intake.Blocks, "Docker runs the project with %s, which Skiff would not read: %s", file, advice)
 				}
 			}

@@ -21,6 +21,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/internal/files/diskusage"
+	"skiff/internal/files/paths"
 	"skiff/internal/migrate/intake"
 	"skiff/internal/printable"
 	"skiff/internal/protocol/compose"
@@ -102,11 +103,11 @@ func (p *planner) checkBind(c *container, source, target string) {
 		if rest, ok := strings.CutPrefix(b.Path+"/", path.Join(path.Dir(p.Record.Dir), p.Record.Project)+"/"); ok {
 			b.Path = path.Join(p.Record.Dir, rest)
 		}
-		return resolve(b.Path) == resolve(source)
+		return paths.Resolve(b.Path) == paths.Resolve(source)
 	}
 	if slices.ContainsFunc(p.result.Binds, isSame) {
 		p.Report.Add(intake.Volumes, "%s: stays where it is", source)
-	} else if !slices.Contains(p.files, resolve(source)) && !strings.HasPrefix(target, "/run/secrets/") {
+	} else if !slices.Contains(p.files, paths.Resolve(source)) && !strings.HasPrefix(target, "/run/secrets/") {
 		p.Report.Add(intake.Blocks, "container %s mounts %s, and its pod would not: write that path into the Compose file, without ~ and variables of your shell", c.Name, source)
 	}
 }

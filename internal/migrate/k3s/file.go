@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/paths"
 	"skiff/internal/printable"
 )
 
@@ -54,7 +55,7 @@ func (f File) Copy() error {
 	if err := os.MkdirAll(filepath.Dir(f.To), 0o755); err != nil {
 		return err
 	}
-	if f.isPresent() || f.Kind == ImageFile && f.Link == "" && os.Link(resolved(f.From), f.To) == nil {
+	if f.isPresent() || f.Kind == ImageFile && f.Link == "" && os.Link(paths.Resolve(f.From), f.To) == nil {
 		return atomicfile.SyncDir(filepath.Dir(f.To))
 	}
 	if f.Link != "" {

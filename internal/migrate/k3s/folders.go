@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"skiff/internal/files/datadir"
+	"skiff/internal/files/paths"
 )
 
 // maxFile is the limit of Skiff's folders for manifests and charts.
@@ -57,7 +58,7 @@ func (p *Plan) walk(dir string, follow bool) (names []string) {
 // gets a link, so that changes to it go on having their effect.
 func (p *Plan) take(kind, dir, name, to string) {
 	f := File{Kind: kind, From: filepath.Join(dir, name), To: filepath.Join(p.to.DataDir, to, name)}
-	if target := resolved(f.From); !p.node.Removes(target) {
+	if target := paths.Resolve(f.From); !p.node.Removes(target) {
 		f.Link = target
 	}
 	if info, err := os.Stat(f.From); err == nil && info.Size() > maxFile && kind != ImageFile {
@@ -93,7 +94,7 @@ func (p *Plan) manifests() {
 			p.take(SkippedFile, dir, name, datadir.ManifestsDir)
 		case hasExtension(name, ".yaml", ".yml", ".json"):
 			p.take(ManifestFile, dir, name, datadir.ManifestsDir)
-		case p.node.Removes(resolved(path)):
+		case p.node.Removes(paths.Resolve(path)):
 			p.skip(path, Lost, "it is not a manifest; k3s-uninstall.sh would delete it")
 		}
 	}
@@ -107,8 +108,8 @@ func (p *Plan) manifests() {
 // linkFolder replaces the links to the files of a folder by one to the folder, so that new files have their effect too.
 // That is not possible if Skiff must not see one of them.
 func (p *Plan) linkFolder(from, to string) {
-	if target := resolved(from); !p.node.Removes(target) && !slices.ContainsFunc(p.Skipped, func(l Line) bool { return isIn(l.What, from) }) {
-		p.Files = slices.DeleteFunc(p.Files, func(f File) bool { return isIn(f.To, to) })
+	if target := paths.Resolve(from); !p.node.Removes(target) && !slices.ContainsFunc(p.Skipped, func(l Line) bool { return paths.Within(l.What, from) }) {
+		p.Files = slices.DeleteFunc(p.Files, func(f File) bool { return paths.Within(f.To, to) })
 		p.add(File{Kind: ManifestFile, From: from, To: to, Link: target})
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"k8s.io/client-go/util/cert"
 
+	"skiff/internal/files/paths"
 	"skiff/internal/host/hostnet"
 )
 
@@ -60,7 +61,7 @@ func (n *Node) Runtime() Runtime {
 // UsesSocket reports whether a hostPath volume is the socket of k3s's own containerd, or one of k3s's directories above it.
 func (n *Node) UsesSocket(hostPath string) bool {
 	r := n.Runtime()
-	return r.Embedded && isIn(resolved(r.Socket), resolved(hostPath)) && isIn(resolved(hostPath), resolved(n.path(runDir)))
+	return r.Embedded && paths.Within(paths.Resolve(r.Socket), paths.Resolve(hostPath)) && paths.Within(paths.Resolve(hostPath), paths.Resolve(n.path(runDir)))
 }
 
 // BinDir returns the directory with k3s's programs. It unpacks none into its data directory if the default one has them.
@@ -128,23 +129,9 @@ func (l Leftovers) Has(c hostnet.Conflict) bool {
 // Removes reports whether k3s-uninstall.sh would delete a path, or what it leads to.
 func (n *Node) Removes(path string) bool {
 	dirs := []string{n.DataDir, n.path(defaultDataDir), n.path(configDir), n.path(kubeletDir), n.path(runDir), n.path("/run/flannel"), n.path("/var/lib/cni")}
-	return slices.ContainsFunc(dirs, func(dir string) bool { return isIn(path, dir) || isIn(resolved(path), resolved(dir)) })
-}
-
-func isIn(path, dir string) bool {
-	rel, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rel)
-}
-
-// resolved returns a path without symbolic links, as far as it exists.
-func resolved(path string) string {
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		return target
-	}
-	if dir := filepath.Dir(path); dir != path {
-		return filepath.Join(resolved(dir), filepath.Base(path))
-	}
-	return path
+	return slices.ContainsFunc(dirs, func(dir string) bool {
+		return paths.Within(path, dir) || paths.Within(paths.Resolve(path), paths.Resolve(dir))
+	})
 }
 
 func exists(path string) bool {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"skiff/internal/files/paths"
 	"skiff/internal/migrate/objects"
 	"skiff/internal/protocol/volumeapi"
 )
@@ -48,7 +49,7 @@ func newFakeBox(t *testing.T) *fakeBox {
 		root = t.TempDir()
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
-	b := &fakeBox{T: t, root: resolved(root), at: func(string) error { return nil }, k3sEnabled: true, k3sRuns: true}
+	b := &fakeBox{T: t, root: paths.Resolve(root), at: func(string) error { return nil }, k3sEnabled: true, k3sRuns: true}
 	for _, file := range []string{
 		shopAtK3s + "/orders", blogStays + "/posts", k3sDir + "/storage/orphan/photo", k3sDir + "/by-hand/notes",
 		k3sDir + "/server/db/snapshots/monday", k3sDir + "/server/manifests/app.yaml", k3sDir + "/agent/containerd/layer", k3sDir + "/data/abc/bin/k3s",
@@ -78,7 +79,7 @@ func (b *fakeBox) write(name, text string) {
 func (b *fakeBox) files() map[string]string {
 	files := map[string]string{}
 	b.must(filepath.WalkDir(b.root, func(path string, e fs.DirEntry, err error) error {
-		if name := strings.TrimPrefix(path, b.root+"/"); err == nil && !e.IsDir() && !within(name, "migration") {
+		if name := strings.TrimPrefix(path, b.root+"/"); err == nil && !e.IsDir() && !paths.Within(name, "migration") {
 			text, _ := os.ReadFile(path)
 			if files[name] = string(text); e.Type()&fs.ModeSymlink != 0 {
 				target, _ := os.Readlink(path)
@@ -104,7 +105,7 @@ func (b *fakeBox) wantFiles(want map[string]string) {
 func (b *fakeBox) layout(mountPoints ...string) Layout {
 	l := Layout{
 		K3sDir: b.path(k3sDir), Storage: b.path(k3sDir + "/storage"), Volumes: b.path("var/lib/skiff/volumes"),
-		Removes: func(path string) bool { return within(path, b.path(k3sDir)) }, Shared: []string{b.path("var/lib/kubelet"), b.path("var/log/pods")},
+		Removes: func(path string) bool { return paths.Within(path, b.path(k3sDir)) }, Shared: []string{b.path("var/lib/kubelet"), b.path("var/log/pods")},
 	}
 	for _, point := range mountPoints {
 		l.MountPoints = append(l.MountPoints, b.path(point))

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/paths"
 	"skiff/internal/files/rmtree"
 	"skiff/internal/host/mounts"
 )
@@ -26,7 +27,7 @@ func (j *Journal) Removals() []Removal {
 	k := j.K3s
 	var archives, emptyDirs, logs, program []string
 	for _, c := range j.Copies {
-		if within(c.From, filepath.Join(k.DataDir, "agent/images")) && exists(c.To) {
+		if paths.Within(c.From, filepath.Join(k.DataDir, "agent/images")) && exists(c.To) {
 			archives = append(archives, c.From)
 		}
 	}
@@ -38,7 +39,7 @@ func (j *Journal) Removals() []Removal {
 			logs = append(logs, v.To)
 		}
 	}
-	if resolved(kubelet) != resolved(filepath.Join(j.DataDir, "kubelet")) { // the usual path may lead to Skiff's
+	if paths.Resolve(kubelet) != paths.Resolve(filepath.Join(j.DataDir, "kubelet")) { // the usual path may lead to Skiff's
 		emptyDirs = []string{filepath.Join(kubelet, "pods")} // drivers keep their state beside it
 	}
 	if scripts := k.scripts(); len(scripts) > 0 { // otherwise, they may be a package's
@@ -73,8 +74,8 @@ func (k K3s) unpacked() (paths []string) {
 
 // uses reports whether a volume is at a path, or below it.
 func (j *Journal) uses(path string) bool {
-	return slices.ContainsFunc(j.HostPaths, func(used string) bool { return within(used, path) }) ||
-		slices.ContainsFunc(j.Moves, func(v Move) bool { return v.Kind != Aside && within(v.To, path) })
+	return slices.ContainsFunc(j.HostPaths, func(used string) bool { return paths.Within(used, path) }) ||
+		slices.ContainsFunc(j.Moves, func(v Move) bool { return v.Kind != Aside && paths.Within(v.To, path) })
 }
 
 // Finish ends the way back, and deletes the Removals. It can be repeated. skiff is the path of that program. The caller has the Lock.

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skiff/internal/files/paths"
 	"skiff/internal/migrate/objects"
 	"skiff/internal/protocol/volumedata"
 )
@@ -41,9 +42,9 @@ const (
 
 // mountOf returns what two directories must have in common for a rename: the mount and, because btrfs has several in one, the device.
 func (l Layout) mountOf(path string) string {
-	path, point := resolved(path), ""
+	path, point := paths.Resolve(path), ""
 	for _, p := range l.MountPoints {
-		if within(path, p) && len(p) > len(point) {
+		if paths.Within(path, p) && len(p) > len(point) {
 			point = p
 		}
 	}
@@ -55,12 +56,14 @@ func (l Layout) mountOf(path string) string {
 }
 
 // inReach reports whether the files at a path without links would be deleted with k3s.
-func (l Layout) inReach(real string) bool { return l.Removes(real) || within(real, resolved(l.K3sDir)) }
+func (l Layout) inReach(real string) bool {
+	return l.Removes(real) || paths.Within(real, paths.Resolve(l.K3sDir))
+}
 
 // refuge returns the directory for volumes to which the entries of a directory can be renamed.
 func (l Layout) refuge(dir string) string {
-	dir, mount := resolved(dir), l.mountOf(dir)
-	beside := filepath.Join(filepath.Dir(resolved(l.K3sDir)), besideDir)
+	dir, mount := paths.Resolve(dir), l.mountOf(dir)
+	beside := filepath.Join(filepath.Dir(paths.Resolve(l.K3sDir)), besideDir)
 	switch {
 	case l.mountOf(l.Volumes) == mount:
 		return l.Volumes
@@ -78,8 +81,8 @@ func (l Layout) refuge(dir string) string {
 // movable reports whether a rename takes the files at a path along, and leaves /etc/fstab right.
 func (l Layout) movable(path string) bool {
 	_, err := os.Readlink(path)
-	real := resolved(path)
-	return err != nil && !slices.ContainsFunc(l.MountPoints, func(p string) bool { return within(p, real) })
+	real := paths.Resolve(path)
+	return err != nil && !slices.ContainsFunc(l.MountPoints, func(p string) bool { return paths.Within(p, real) })
 }
 
 // VolumePath returns the function for objects.Options on a node. A node finds a volume by its name in all its directories, so
@@ -156,7 +159,7 @@ func (l Layout) Place(volumes []objects.Volume) (*Placement, error) {
 	}
 	for _, dir := range l.Shared {
 		_, err := os.Readlink(dir)
-		if exists(dir) && !exists(dir+asideSuffix) && (err == nil || !slices.Contains(l.MountPoints, resolved(dir))) {
+		if exists(dir) && !exists(dir+asideSuffix) && (err == nil || !slices.Contains(l.MountPoints, paths.Resolve(dir))) {
 			p.Moves = append(p.Moves, Move{Kind: Aside, From: dir, To: dir + asideSuffix})
 		}
 	}
@@ -194,7 +197,9 @@ func (l Layout) placeVolume(p *Placement, v objects.Volume) error {
 
 // isShared reports whether k3s was given a directory such as /mnt/data or /home/pi. The other files there may be anybody's,
 // and their users could not follow them into a directory that only root can open.
-func (l Layout) isShared() bool { return !strings.Contains(filepath.Base(resolved(l.K3sDir)), "k3s") }
+func (l Layout) isShared() bool {
+	return !strings.Contains(filepath.Base(paths.Resolve(l.K3sDir)), "k3s")
+}
 
 // placeOthers adds the entries of a directory that are neither k3s's nor in volumes: the directories of deleted
 // PersistentVolumes, and those of hostPath volumes.
@@ -205,15 +210,15 @@ func (l Layout) placeOthers(p *Placement, dir string, volumes []string) error {
 	}
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		isBelow := func(other string) bool { return within(other, path) }
+		isBelow := func(other string) bool { return paths.Within(other, path) }
 		switch {
 		case slices.Contains(volumes, path), e.Name() == HiddenDir, e.Name() == "lost+found":
 		case isBelow(l.Storage) || slices.ContainsFunc(volumes, isBelow):
 			if err := l.placeOthers(p, path, volumes); err != nil {
 				return err
 			}
-		case dir == l.K3sDir && slices.Contains([]string{"agent", "data", "server"}, e.Name()), !l.inReach(resolved(path)):
-		case l.isShared() && !within(dir, filepath.Join(l.K3sDir, "storage")):
+		case dir == l.K3sDir && slices.Contains([]string{"agent", "data", "server"}, e.Name()), !l.inReach(paths.Resolve(path)):
+		case l.isShared() && !paths.Within(dir, filepath.Join(l.K3sDir, "storage")):
 		case !l.movable(path):
 			p.InReach = append(p.InReach, path)
 		default:
