@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"skiff/test/e2e/host"
 )
 
@@ -94,4 +96,28 @@ func TestComposeFolder(t *testing.T) {
 	fresh.inNotes("cat /data/page", "first")
 	fresh.says(`"problems": []`, "manifest", "list", "-o", "json")
 	fresh.refuses("not found", "kubectl", "get", "configmap", "shop")
+}
+
+// TestComposeSharedTree runs an application in a tree that has a further disk, and to which another one writes.
+func TestComposeSharedTree(t *testing.T) {
+	t.Parallel()
+	media := t.TempDir()
+	mustRun(t, "sh", "-ec", `mount -t tmpfs --make-shared media $0; mkdir -p $0/films/disk; mount -t tmpfs disk $0/films/disk; echo reel >$0/films/disk/film`, media)
+	t.Cleanup(func() { _ = unix.Unmount(media, unix.MNT_DETACH) })
+	k := newKeeper(t)
+	run := func(name, source string) {
+		write(t, directory(t, k.Host, "manifests/"+name)+"/compose.yaml", fmt.Sprintf(
+			`services: {web: {image: %q, command: [sh, -c, "trap exit TERM; sleep 10000 & wait"], volumes: ["%s:/data"]}}`, host.BoxImage, source))
+	}
+	run("notes", media+"/films")
+	k.inNotes("cat /data/disk/film; ln -sfn /etc /data/planted", "reel")
+
+	t.Log("the disk stays mounted when a pod ends")
+	k.Kubectl("-n", "notes", "delete", "pods", "--all")
+	k.Kubectl("-n", "notes", "delete", "pods", "--all")
+	k.inNotes("cat /data/disk/film", "reel")
+
+	t.Log("a link that one application has made is not mounted for another")
+	run("victim", media+"/films/planted/ssl")
+	k.says("symbolic link that a container may have made", "kubectl", "-n", "victim", "get", "events")
 }

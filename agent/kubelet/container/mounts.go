@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -99,11 +100,12 @@ func (n *Node) volumeMount(r Request, env *environment, index int) (*runtimeapi.
 	switch {
 	case !m.Readonly && !compose.MayWrite(volume.Writable, sub):
 		return nil, errUnwritable(vm)
-	case sub == "":
+	// The runtime would follow a link that replaces the folder in the meantime.
+	case sub == "" && (!volume.NoLinks || m.Propagation == runtimeapi.MountPropagation_PROPAGATION_BIDIRECTIONAL):
 	case volume.Image != nil:
 		m.ImageSubPath = sub
 	default:
-		if m.HostPath, err = r.Volumes.SubPath(r.Pod, volume, vm.Name, r.Container.Name, index, sub); err != nil {
+		if m.HostPath, err = r.Volumes.SubPath(r.Pod, volume, vm.Name, r.Container.Name, index, cmp.Or(sub, ".")); err != nil {
 			return nil, err
 		}
 	}

@@ -8,13 +8,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/datadir"
+	"skiff/internal/files/paths"
 	"skiff/internal/host/mounts"
 	"skiff/internal/protocol/volumeapi"
 	"skiff/internal/protocol/volumedata"
@@ -46,57 +46,44 @@ func (m *Manager) absolute(folder string) string {
 	return filepath.Join(m.cfg.DataDir, folder)
 }
 
-// resolve returns the path of a folder without links.
+// resolve returns the path of an existing folder without links.
 func (m *Manager) resolve(folder string) (string, error) {
-	if err := cmp.Or(mounts.CheckPresent(m.absolute(folder)), m.checkLinks(m.absolute(folder), 0)); err != nil {
+	path, err := m.follow(folder)
+	if err != nil {
 		return "", err
 	}
-	path, err := filepath.EvalSymlinks(m.absolute(folder))
-	if errors.Is(err, fs.ErrNotExist) {
+	if _, err = os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("the folder %s is missing: put it back, get it with `skiff volume restore`, or delete its PVC if it is no longer needed", m.absolute(folder))
 	}
 	return path, err
 }
 
-// checkLinks refuses a path that leads through a link in the folder of a volume, where a container may have made it.
-// Applications often share a tree: one has /srv/media, and another /srv/media/downloads.
-func (m *Manager) checkLinks(path string, depth int) error {
-	const maxDepth = 8
-	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
-		target, err := os.Readlink(path)
-		if err != nil {
-			continue
-		}
-		parent, err := filepath.EvalSymlinks(filepath.Dir(path))
-		if err != nil {
-			return err
-		}
-		if depth > maxDepth || m.isInFolder(parent) {
-			return fmt.Errorf("%s is a symbolic link that a container may have made: if it is yours, mount its target instead", path)
-		}
-		if !filepath.IsAbs(target) {
-			target = filepath.Join(parent, target)
-		}
-		if err := m.checkLinks(filepath.Clean(target), depth+1); err != nil {
-			return err
-		}
+// follow refuses a path whose disk is missing, or that leads through a link in the folder of a volume, where a container
+// may have made it. Applications often share a tree: one has /srv/media, and another /srv/media/downloads.
+func (m *Manager) follow(folder string) (string, error) {
+	if err := mounts.CheckPresent(m.absolute(folder)); err != nil {
+		return "", err
 	}
-	return nil
+	return paths.Follow(m.absolute(folder), func(link string) error {
+		if m.isInFolder(filepath.Dir(link)) {
+			return fmt.Errorf("%s is a symbolic link that a container may have made: if it is yours, mount its target instead", link)
+		}
+		return nil
+	})
 }
 
 // isInFolder reports whether a path without links is the folder of one of the node's volumes, or is in one.
 func (m *Manager) isInFolder(path string) bool {
 	places, _ := m.dirs[0].list("", "") // where locateFolder puts them; it may not exist yet
 	return slices.ContainsFunc(places, func(p place) bool {
-		folder, err := filepath.EvalSymlinks(m.absolute(p.folder()))
-		return p.folder() != "" && err == nil && strings.HasPrefix(path+"/", folder+"/")
+		return p.folder() != "" && paths.Within(path, paths.Resolve(m.absolute(p.folder())))
 	})
 }
 
 // LacksFolder reports whether there is nothing at the path of a folder, although its disk is there and it could be made.
 func (m *Manager) LacksFolder(folder string) bool {
-	path := m.absolute(folder)
-	return !exists(path) && mounts.CheckPresent(path) == nil && m.checkLinks(path, 0) == nil
+	_, err := m.follow(folder)
+	return err == nil && !exists(m.absolute(folder))
 }
 
 // locateFolder is Locate for a volume that stands for a folder. The caller holds m.mu.

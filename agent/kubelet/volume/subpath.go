@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 
 	"skiff/agent/kubelet/container"
 	"skiff/internal/files/podfile"
@@ -50,11 +52,24 @@ func (m *Manager) SubPath(pod *corev1.Pod, volume container.Volume, name, contai
 		return "", fmt.Errorf("subPath %s of container %q leads through a symbolic link: remove the link, or mount its target", sub, containerName)
 	}
 	target := filepath.Join(m.dir(pod.UID), subPathsDir, name, containerName, strconv.Itoa(index))
-	if err := m.bind(fd, target); err != nil {
+	if err = m.bind(fd, target); err == nil && !isBidirectional(pod, name) {
+		// Otherwise, the disks that are mounted in the directory would be unmounted with the pod, on the node too.
+		err = m.cfg.Mounter.Mount("", target, "", unix.MS_SLAVE|unix.MS_REC, "")
+	}
+	if err != nil {
 		m.cfg.Log.Debug("cannot mount subPath", "pod", pod.Namespace+"/"+pod.Name, "volume", name, "err", err)
 		return "", fmt.Errorf("failed to prepare subPath for volumeMount %q of container %q", name, containerName)
 	}
 	return target, nil
+}
+
+// isBidirectional reports whether what a pod mounts in a volume is meant to reach the node.
+func isBidirectional(pod *corev1.Pod, volume string) bool {
+	return slices.ContainsFunc(slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers), func(c corev1.Container) bool {
+		return slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool {
+			return m.Name == volume && ptr.Deref(m.MountPropagation, "") == corev1.MountPropagationBidirectional
+		})
+	})
 }
 
 // bind mounts the open file or directory at target. It replaces the mount of an earlier start of

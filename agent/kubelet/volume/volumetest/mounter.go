@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"golang.org/x/sys/unix"
 )
 
 // Mounter records mounts. The zero value is ready for use.
@@ -20,7 +22,10 @@ type Mounter struct {
 }
 
 // Mount implements volume.Mounter.
-func (m *Mounter) Mount(source, target, fstype string, _ uintptr, data string) error {
+func (m *Mounter) Mount(source, target, fstype string, flags uintptr, data string) error {
+	if flags&unix.MS_SLAVE != 0 { // changes an existing mount
+		return nil
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.points = append(m.points, filepath.Clean(target))
