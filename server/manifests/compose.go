@@ -70,12 +70,15 @@ func dataProblems(f *fileset.File) (list []fileset.Problem) {
 	}
 	title, short := fileset.Title(f.Name), path.Dir(shortName(f.Name))
 	if len(f.App.Displaced) > 0 {
-		undo := "give the volume its former name again"
+		what, undo := "%s has started with a new, empty volume, and no longer uses the data in PVC %s", "give the volume its former name again"
+		if strings.Count(f.App.Displaced[0], "/") > 1 { // only the node knows whether the image has VOLUMEs
+			what, undo = "%s no longer uses what it may have had in anonymous volumes, in PVC %s", "give the service its former name again"
+		}
 		if former, _, _ := strings.Cut(f.App.Displaced[0], "/"); former != f.App.Namespace {
 			undo = fmt.Sprintf("put `name: %s` at the top of the Compose file", former)
 		}
 		list = append(list, fileset.Problem{
-			What: fmt.Sprintf("%s has started with a new, empty volume, and no longer uses the data in PVC %s", title, texts.Some(f.App.Displaced, 3)),
+			What: fmt.Sprintf(what, title, texts.Some(f.App.Displaced, 3)),
 			Do:   fmt.Sprintf("to get it back, %s; to continue without it, run `skiff manifest apply %s` on %s", undo, short, f.Server),
 		})
 	}

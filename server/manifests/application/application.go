@@ -162,6 +162,12 @@ func (v *conversion) finish(result *compose.Result) error {
 			v.Volumes = append(v.Volumes, v.Namespace+"/"+volume.Claim)
 		}
 	}
+	v.Anonymous = map[string]string{}
+	for _, s := range result.Services {
+		if s.Claim != "" {
+			v.Anonymous[path.Join(v.Namespace, s.Claim, s.Dir)] = s.Image
+		}
+	}
 	objects, err := objectsOf(result)
 	if err != nil {
 		return err

@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"skiff/internal/files/datadir"
+	"skiff/internal/files/paths"
 	"skiff/internal/protocol/compose"
 	"skiff/internal/protocol/volumeapi"
 	"skiff/internal/protocol/volumedata"
@@ -42,7 +43,7 @@ func (v *conversion) mountFolders(objects []*unstructured.Unstructured, binds []
 			return nil, err
 		}
 		if !b.ReadOnly {
-			v.Writable = append(v.Writable, name, v.Source.Dir.Name(resolve(v.join(name))))
+			v.Writable = append(v.Writable, name, v.Source.Dir.Name(paths.Resolve(v.join(name))))
 		}
 		if !filepath.IsAbs(name) {
 			folders = append(folders, ".")
@@ -67,30 +68,21 @@ func (v *conversion) mountFolders(objects []*unstructured.Unstructured, binds []
 
 // checkBind refuses a mount through which a container could write manifests, or read those of others.
 func (v *conversion) checkBind(b compose.Bind, name string) error {
-	target, dataDir := resolve(v.join(name)), resolve(v.DataDir)
+	target, dataDir := paths.Resolve(v.join(name)), paths.Resolve(v.DataDir)
 	if !filepath.IsAbs(name) {
 		if target != v.join(name) {
 			return Refuse("service %s mounts ./%s, which leads through a symbolic link, and a container may have made that: write the path of its target, %s", b.Service, name, target)
 		}
 		return nil
 	}
-	overlaps := func(dir string) bool { return contains(dir, target) || contains(target, dir) }
+	overlaps := func(dir string) bool { return paths.Within(target, dir) || paths.Within(dir, target) }
 	switch {
-	case target == dataDir || contains(resolve(filepath.Join(v.DataDir, datadir.ManifestsDir)), target):
+	case target == dataDir || paths.Within(target, paths.Resolve(filepath.Join(v.DataDir, datadir.ManifestsDir))):
 		return Refuse("service %s mounts %s, and whoever has Skiff's folders controls the cluster: keep the data in the application's own folder, or outside of %s", b.Service, b.Path, v.DataDir)
 	case !b.ReadOnly && slices.ContainsFunc(append([]string{dataDir, v.Path}, v.Scanned...), overlaps):
 		return Refuse("service %s could change Skiff's files or manifests through %s, and so control the cluster: add :ro, or mount another directory", b.Service, b.Path)
 	}
 	return nil
-}
-
-// resolve follows the links in the part of a path that exists.
-func resolve(path string) string {
-	target, err := filepath.EvalSymlinks(path)
-	if err == nil || path == filepath.Dir(path) {
-		return cmp.Or(target, path)
-	}
-	return filepath.Join(resolve(filepath.Dir(path)), filepath.Base(path))
 }
 
 // holdsData reports whether a writable path outside of the folder is a directory of the application, or will be one.
@@ -133,7 +125,7 @@ func (v *conversion) useClaims(t *corev1.PodTemplateSpec) bool {
 		i, name := -1, ""
 		if volume.HostPath != nil {
 			name = v.nameOf(volume.HostPath.Path)
-			i = slices.IndexFunc(v.Folders, func(folder string) bool { return contains(folder, name) })
+			i = slices.IndexFunc(v.Folders, func(folder string) bool { return paths.Within(name, folder) })
 		}
 		if i < 0 {
 			volumes = append(volumes, volume)

@@ -3,7 +3,10 @@ package application
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
+	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -11,6 +14,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/internal/files/paths"
 	"skiff/internal/kube/grant"
 	"skiff/internal/protocol/compose"
 	"skiff/internal/protocol/ingressconfig"
@@ -49,15 +53,37 @@ func (c *Converter) Check(ctx context.Context, app *Converted, before *fileset.A
 	return c.checkPorts(ctx, added, app.Node, own, func(string) bool { return true })
 }
 
-// Displaced returns the claims that a version gives up while it gets new ones, as after a volume or the project was renamed.
+// Displaced returns the volumes that a version gives up while it gets new ones, as after a volume, a service or the
+// project was renamed.
 func (c *Converter) Displaced(ctx context.Context, app, before *fileset.App) ([]string, error) {
+	used := slices.AppendSeq(slices.Clone(app.Volumes), maps.Keys(app.Anonymous))
 	for _, claim := range without(app.Volumes, before.Volumes) {
 		namespace, name, _ := strings.Cut(claim, "/")
 		if _, err := c.Client.CoreV1().PersistentVolumeClaims(namespace).Get(ctx, name, metav1.GetOptions{}); err != nil {
-			return without(slices.Concat(before.Displaced, before.Volumes), app.Volumes), ignoreNotFound(err)
+			return without(slices.Concat(before.Displaced, before.Volumes, renamed(app, before)), used), ignoreNotFound(err)
 		}
 	}
-	return without(before.Displaced, app.Volumes), nil
+	return without(slices.Concat(before.Displaced, renamed(app, before)), used), nil
+}
+
+// renamed returns the directories of the services that have given way to a new one with the same image, in any version.
+func renamed(app, before *fileset.App) (dirs []string) {
+	repository := func(image string) string {
+		name, _, _ := strings.Cut(strings.ReplaceAll(path.Base(image), "@", ":"), ":")
+		return name
+	}
+	added := map[string]bool{}
+	for dir, image := range app.Anonymous {
+		if before.Anonymous[dir] == "" && !slices.Contains(before.Displaced, dir) {
+			added[repository(image)] = true
+		}
+	}
+	for _, dir := range slices.Sorted(maps.Keys(before.Anonymous)) {
+		if app.Anonymous[dir] == "" && added[repository(before.Anonymous[dir])] {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
 }
 
 func without(list, others []string) []string {
@@ -66,20 +92,28 @@ func without(list, others []string) []string {
 
 // firstWritable returns the first of some files that the containers of an application can change, "" if there is none.
 func firstWritable(app *fileset.App, files []string) string {
-	dirs := pathsOf(app, app.Writable)
-	for _, file := range files {
-		if Covers(dirs, file) || Covers(dirs, resolve(file)) {
-			return file
-		}
+	if i := slices.IndexFunc(files, func(file string) bool { return CanChange(app, file) }); i >= 0 {
+		return files[i]
 	}
 	return ""
 }
 
-func pathsOf(app *fileset.App, names []string) (paths []string) {
+// CanChange reports whether the containers of an application on this box can change a file, or a link on the way to it.
+func CanChange(app *fileset.App, file string) bool {
+	dirs := pathsOf(app, app.Writable)
+	can := Covers(dirs, file)
+	target, err := paths.Follow(file, func(link string) error {
+		can = can || Covers(dirs, filepath.Dir(link))
+		return nil
+	})
+	return can || err == nil && Covers(dirs, target)
+}
+
+func pathsOf(app *fileset.App, names []string) (all []string) {
 	for _, name := range names {
-		paths = append(paths, Dir{Path: app.Dir}.join(name))
+		all = append(all, Dir{Path: app.Dir}.join(name))
 	}
-	return paths
+	return all
 }
 
 func (c *Converter) checkNamespace(ctx context.Context, app *Converted) error {

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"skiff/internal/files/dirwatch"
+	"skiff/internal/files/paths"
 	"skiff/internal/files/podfile"
 	"skiff/internal/protocol/compose"
 )
@@ -46,12 +47,7 @@ func (d Dir) join(name string) string {
 
 // Covers reports whether a name is one of dirs, or is in one of them. All are results of Dir.Name.
 func Covers(dirs []string, name string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return contains(dir, name) })
-}
-
-func contains(dir, path string) bool {
-	rest, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rest)
+	return slices.ContainsFunc(dirs, func(dir string) bool { return paths.Within(name, dir) })
 }
 
 type input struct {

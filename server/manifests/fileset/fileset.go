@@ -69,6 +69,9 @@ type App struct {
 	// ones have replaced, until somebody accepts that.
 	Volumes   []string `json:"volumes,omitempty"`
 	Displaced []string `json:"displaced,omitempty"`
+	// Anonymous has the image of each service that keeps anonymous volumes, by their directory: NAMESPACE/CLAIM/SERVICE.
+	// Displaced can have such directories too.
+	Anonymous map[string]string `json:"anonymous,omitempty"`
 	// Writable is everything that its containers may write to, named likewise.
 	Writable []string `json:"writable,omitempty"`
 	// Exposed means that its containers can write to a file that it is converted from.

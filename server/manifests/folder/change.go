@@ -31,6 +31,12 @@ func (p *pass) inspect(ctx context.Context, name string) (*change, error) {
 	if fileset.IsApplication(name) {
 		return &change{name: name}, nil
 	}
+	for _, f := range p.files.Sorted() {
+		if f.App != nil && f.App.Node == p.cfg.Server && application.CanChange(f.App, p.scan.path(name)) {
+			p.reject(name, fmt.Sprintf("can be changed by the containers of %s, which would so control the cluster: move it, or add :ro to their mount", fileset.Title(f.Name)))
+			return nil, nil
+		}
+	}
 	if !isManifest(name) {
 		if p.scan.files[name].size == 0 && p.files.Get(name).Stored() {
 			p.reject(name, "is empty")

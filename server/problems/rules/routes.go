@@ -2,6 +2,7 @@ package rules
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -53,6 +54,7 @@ func routes(c *Cluster) {
 		}
 	}
 	abandonedClasses(c)
+	shadowedPorts(c)
 	used := map[health.Object]bool{}
 	for _, ing := range c.Ingresses {
 		for _, b := range backendsOf(ing) {
@@ -89,6 +91,37 @@ func abandonedClasses(c *Cluster) {
 			ref := health.Object{APIVersion: networkingv1.SchemeGroupVersion.String(), Kind: "IngressClass", Name: class.Name}
 			c.report(ref, metav1.Time{}, critical.Problem("IngressControllerMissing", ref.String()+" leaves its Ingresses to "+class.Spec.Controller+", which has no pods",
 				"install that controller, or create the class again with the controller skiff.io/ingress"))
+		}
+	}
+}
+
+// shadowedPorts finds pods whose host ports take the requests for the built-in proxy, which listens all the same.
+func shadowedPorts(c *Cluster) {
+	proxy := get(c.Services, ingressconfig.Namespace, ingressconfig.ServiceName)
+	if proxy == nil {
+		return
+	}
+	served := map[string]bool{}
+	for _, ing := range c.Ingresses {
+		for _, at := range ing.Status.LoadBalancer.Ingress {
+			served[at.IP] = true
+		}
+	}
+	for _, p := range c.Pods {
+		if p.Status.Phase != corev1.PodRunning || p.Spec.HostNetwork || !served[p.Status.HostIP] || networkpolicy.IsIngressController(p.Labels) {
+			continue
+		}
+		shadows := func(port corev1.ContainerPort) bool {
+			return slices.Contains([]string{"", "0.0.0.0", p.Status.HostIP}, port.HostIP) &&
+				slices.ContainsFunc(proxy.Spec.Ports, func(own corev1.ServicePort) bool { return own.Port == port.HostPort && own.Protocol == port.Protocol })
+		}
+		for i := range p.Spec.Containers {
+			if port := first(p.Spec.Containers[i].Ports, shadows).HostPort; port != 0 {
+				ref := workload.Ref(p)
+				c.report(ref, metav1.Time{}, critical.Problem("IngressPortInUse", fmt.Sprintf("%s has the host port %d on %s, and so gets the requests for Ingresses there", ref, port, p.Spec.NodeName),
+					"publish another port, and give the application an Ingress"))
+				break
+			}
 		}
 	}
 }
