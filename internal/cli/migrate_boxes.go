@@ -139,8 +139,8 @@ func (b *k3sBox) prepareUndo(ctx context.Context, force bool) error {
 func explainUndo(err error) error {
 	const force = "if Skiff's containers are stopped on all other boxes (`skiff stop --all`), or these are off for good, pass --force"
 	switch {
-	case err == nil:
-		return nil
+	case err == nil || errors.Is(err, handover.ErrFinished):
+		return err
 	case isRefusal(err):
 		return fmt.Errorf("%w\nnothing was changed; %s", err, force)
 	}

@@ -65,7 +65,7 @@ func (b Box) overlay(ctx context.Context) Result {
 		return warn("no "+missing[0], outOfReach+"load the kernel module (modprobe "+missing[0]+"), or choose another --overlay on the server")
 	}
 	if err := listenUDP(ctx, c.port); errors.Is(err, unix.EADDRINUSE) && !b.linkHas(c.port) {
-		return warn(fmt.Sprintf("%d/udp is in use%s", c.port, usedBy(udp, c.port)), outOfReach+"stop the process that listens there (ss -ulnp)")
+		return warn(fmt.Sprintf("%d/udp is in use%s", c.port, usedBy(udp, c.port)), outOfReach+howToFree("stop the process that listens there (ss -ulnp)"))
 	}
 	return ok("%s, %d/udp", b.Overlay, c.port)
 }

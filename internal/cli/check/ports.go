@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"skiff/internal/files/datadir"
+	"skiff/internal/host/distribution"
 )
 
 // ports checks that skiff can listen on its ports.
@@ -49,9 +50,17 @@ func (b Box) portInUse(p Port, err error) Result {
 		return ok("%d is used by this data directory's skiff, %s", port, owner)
 	}
 	if by := usedBy(tcp, port); by != "" {
-		return fail(fmt.Sprintf("%d is in use%s", port, by), "stop that process, or "+p.Or)
+		return fail(fmt.Sprintf("%d is in use%s", port, by), howToFree("stop that process, or "+p.Or))
 	}
 	return fail(fmt.Sprintf("%d: %v", port, err), "stop the process that listens there (ss -tlnp), or "+p.Or)
+}
+
+// howToFree returns the advice for a port that is in use. Next to another cluster's node, another port would not help.
+func howToFree(usual string) string {
+	if running, _ := distribution.Running(distribution.Network); running != nil {
+		return running.Of.Name + " runs on this box; " + running.Of.Advice
+	}
+	return usual
 }
 
 // protocol is a transport protocol.

@@ -106,6 +106,9 @@ func FormatLines(lines []Line) (text string) {
 // Refusal is a server's sentence about why it does not do what was asked. A retry does not help.
 type Refusal string
 
+// ErrFinished refuses an undo that nothing can make safe.
+const ErrFinished Refusal = "there is no way back to k3s, because `skiff migrate finish` on another box has ended it for all: run that here too"
+
 func (r Refusal) Error() string { return string(r) }
 
 // Ask sends a request to AdminPath.

@@ -90,7 +90,7 @@ func (s *Service) checkUndo(ctx context.Context, q handover.Request) error {
 	}
 	if others := names(nodes, q.Node, func(n *corev1.Node) bool { return handover.PhaseOf(n) == "" }); len(others) > 0 {
 		if q.OtherBoxes && !slices.ContainsFunc(nodes, func(n *corev1.Node) bool { return handover.PhaseOf(n) != "" }) {
-			return refuse("there is no way back to k3s, because `skiff migrate finish` on another box has ended it for all: run that here too")
+			return refuse("%s", handover.ErrFinished)
 		}
 		return refuse("Skiff also runs on %s, with no way back to k3s, so applications would run twice: run `skiff uninstall` there first", texts.Some(others, maxNames))
 	}
