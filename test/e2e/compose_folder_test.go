@@ -105,11 +105,11 @@ func TestComposeSharedTree(t *testing.T) {
 	mustRun(t, "sh", "-ec", `mount -t tmpfs --make-shared media $0; mkdir -p $0/films/disk; mount -t tmpfs disk $0/films/disk; echo reel >$0/films/disk/film`, media)
 	t.Cleanup(func() { _ = unix.Unmount(media, unix.MNT_DETACH) })
 	k := newKeeper(t)
-	run := func(name, source string) {
+	run := func(name, volumes string) {
 		write(t, directory(t, k.Host, "manifests/"+name)+"/compose.yaml", fmt.Sprintf(
-			`services: {web: {image: %q, command: [sh, -c, "trap exit TERM; sleep 10000 & wait"], volumes: ["%s:/data"]}}`, host.BoxImage, source))
+			`services: {web: {image: %q, command: [sh, -c, "trap exit TERM; sleep 10000 & wait"], volumes: [%s]}}`, host.BoxImage, volumes))
 	}
-	run("notes", media+"/films")
+	run("notes", media+":/media, "+media+"/films:/data") // the inner one is a subPath
 	k.inNotes("cat /data/disk/film; ln -sfn /etc /data/planted", "reel")
 
 	t.Log("the disk stays mounted when a pod ends")
@@ -118,6 +118,6 @@ func TestComposeSharedTree(t *testing.T) {
 	k.inNotes("cat /data/disk/film", "reel")
 
 	t.Log("a link that one application has made is not mounted for another")
-	run("victim", media+"/films/planted/ssl")
+	run("victim", media+"/films/planted/ssl:/data")
 	k.says("symbolic link that a container may have made", "kubectl", "-n", "victim", "get", "events")
 }

@@ -1,7 +1,6 @@
 package container
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -100,12 +99,11 @@ func (n *Node) volumeMount(r Request, env *environment, index int) (*runtimeapi.
 	switch {
 	case !m.Readonly && !compose.MayWrite(volume.Writable, sub):
 		return nil, errUnwritable(vm)
-	// The runtime would follow a link that replaces the folder in the meantime.
-	case sub == "" && (!volume.NoLinks || m.Propagation == runtimeapi.MountPropagation_PROPAGATION_BIDIRECTIONAL):
+	case sub == "":
 	case volume.Image != nil:
 		m.ImageSubPath = sub
 	default:
-		if m.HostPath, err = r.Volumes.SubPath(r.Pod, volume, vm.Name, r.Container.Name, index, cmp.Or(sub, ".")); err != nil {
+		if m.HostPath, err = r.Volumes.SubPath(r.Pod, volume, vm.Name, r.Container.Name, index, sub); err != nil {
 			return nil, err
 		}
 	}
