@@ -58,7 +58,7 @@ func (b Box) portInUse(p Port, err error) Result {
 // howToFree returns the advice for a port that is in use. Next to another cluster's node, another port would not help.
 func howToFree(usual string) string {
 	if running, _ := distribution.Running(distribution.Network); running != nil {
-		return running.Of.Name + " runs on this box; " + running.Of.Advice
+		return running.Of.Name + " runs on this box: deal with that first, and check again"
 	}
 	return usual
 }
