@@ -177,12 +177,23 @@ func TestLANDiscovery(t *testing.T) {
 	}
 	defer pod.Close()
 	defer device.Close()
-	_ = pod.SetDeadline(time.Now().Add(10 * time.Second))
+	hears := func(to string) bool {
+		if _, err := device.WriteTo([]byte(to), &net.UDPAddr{IP: net.ParseIP(to), Port: 5353}); err != nil {
+			t.Fatal(err)
+		}
+		_ = pod.SetDeadline(time.Now().Add(20 * time.Millisecond))
+		for got := make([]byte, 64); ; {
+			if n, err := pod.Read(got); err != nil || string(got[:n]) == to {
+				return err == nil
+			}
+		}
+	}
+	// Devices repeat themselves. A macvlan may still drop a group's packets for a moment after a socket has joined it.
 	for _, to := range []string{"224.0.0.251", "255.255.255.255", "192.0.2.255"} {
-		_, err := device.WriteTo([]byte(to), &net.UDPAddr{IP: net.ParseIP(to), Port: 5353})
-		got := make([]byte, len(to))
-		if _, readErr := pod.Read(got); string(got) != to {
-			t.Errorf("%s: got %q: %v", to, got, errors.Join(err, readErr))
+		for tries := 1; !hears(to); tries++ {
+			if tries == 500 {
+				t.Fatalf("the pod hears nothing that is sent to %s", to)
+			}
 		}
 	}
 }
