@@ -273,7 +273,7 @@ func (k *Kubelet) makeManagers() {
 		PodsDir: k.podsDir(), Objects: k.objects, Tokens: tokens, Claims: claims, HostPath: k.rootDir.Locate,
 		Mounter: volume.HostMounter{}, Node: node, Log: k.log, TrustBundles: k.trustBundles, PodCertificates: k.certificates,
 		Drivers: []volume.Driver{nfs.New(), k.iscsi, k.csi}, NodeLabels: k.node.labels, LocalVolume: k.localVolumes.Locate, CheckLocalVolume: k.localVolumes.CheckHeld,
-		AdmitLocalVolume: k.fence.Admit, Use: k.useVolume,
+		AdmitLocalVolume: k.fence.Admit, Use: k.useVolume, Exposed: k.localVolumes.Exposed,
 	})
 	k.rotator = logs.NewRotator(logs.RotatorConfig{
 		MaxSize: k.cfg.Options.LogMaxSize, MaxFiles: k.cfg.Options.LogMaxFiles, Runtime: k.deps.Runtime, Log: k.log,

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -73,7 +74,7 @@ func TestComposeFolder(t *testing.T) {
 	k.Kubectl("-n", "notes", "wait", "--for=delete", "pods", "--all")
 	mustRun(t, "sh", "-ec", "cd "+folder+"/data; rmdir logs; ln -s .. logs")
 	k.Kubectl("-n", "notes", "scale", "deploy/web", "--replicas=1")
-	k.says("leads through a symbolic link", "kubectl", "-n", "notes", "get", "events")
+	k.says("symbolic link that a container may have made", "kubectl", "-n", "notes", "get", "events")
 	mustRun(t, "rm", folder+"/data/logs")
 
 	t.Log("the data outlives the namespace")
@@ -118,6 +119,24 @@ func TestComposeSharedTree(t *testing.T) {
 	k.inNotes("cat /data/disk/film", "reel")
 
 	t.Log("a link that one application has made is not mounted for another")
-	run("victim", media+"/films/planted/ssl:/data")
-	k.says("symbolic link that a container may have made", "kubectl", "-n", "victim", "get", "events")
+	for name, volume := range map[string]string{"writer": "ssl:/data", "reader": "ssl:/data:ro", "file": "passwd:/data"} {
+		run(name, media+"/films/planted/"+volume)
+		k.says("symbolic link that a container may have made", "kubectl", "-n", name, "get", "events")
+	}
+
+	t.Log("unless it stays in the tree")
+	k.inNotes("mkdir -p /media/new; ln -sfn films/disk/film /media/latest; echo done", "done")
+	run("player", media+"/latest:/film:ro, "+media+"/new:/new")
+	inPlayer := []string{"kubectl", "-n", "player", "exec", "deploy/web", "--"}
+	k.says("reel", append(inPlayer, "cat", "/film")...)
+
+	t.Log("no deletion of the data directory reaches the tree")
+	if all, err := os.ReadFile("/proc/self/mountinfo"); err != nil || regexp.MustCompile(`/pods/.* - tmpfs (media|disk) `).Match(all) {
+		t.Errorf("it is mounted in a pod's directory: %v\n%s", err, all)
+	}
+
+	t.Log("a directory is replaced after its volume has been set up")
+	k.inNotes("rmdir /media/new; ln -s /etc /media/new; echo done", "done")
+	k.Kubectl(append(inPlayer[1:], "sh", "-c", "(sleep 1; kill 1) >/dev/null 2>&1 &")...)
+	k.says("symbolic link that a container may have made", "kubectl", "-n", "player", "get", "events")
 }

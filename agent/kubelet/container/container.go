@@ -16,7 +16,8 @@ type Volume struct {
 	Path string
 	// ReadOnly is true if the volume can only be mounted read-only.
 	ReadOnly bool
-	// NoLinks is true if a subPath must not lead through symbolic links. Path then has none either.
+	// NoLinks is true if neither Path nor a subPath may lead through symbolic links, which containers can make
+	// at any time. Such a volume is only mounted through Volumes.SubPath.
 	NoLinks bool
 	// Writable is the volume's compose.WritableAnnotation.
 	Writable string

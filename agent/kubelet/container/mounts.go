@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -72,7 +73,7 @@ func (n *Node) volumeMount(r Request, env *environment, index int) (*runtimeapi.
 	vm := &r.Container.VolumeMounts[index]
 	volume, err := r.Volumes.Volume(r.Pod, vm.Name)
 	if err != nil {
-		return nil, fmt.Errorf("cannot find volume %q to mount into container %q", vm.Name, r.Container.Name)
+		return nil, fmt.Errorf("cannot find volume %q to mount into container %q: %w", vm.Name, r.Container.Name, err)
 	}
 	recursive, err := RecursiveReadOnly(vm, r.Features)
 	if err != nil {
@@ -99,11 +100,11 @@ func (n *Node) volumeMount(r Request, env *environment, index int) (*runtimeapi.
 	switch {
 	case !m.Readonly && !compose.MayWrite(volume.Writable, sub):
 		return nil, errUnwritable(vm)
-	case sub == "":
+	case sub == "" && !volume.NoLinks:
 	case volume.Image != nil:
 		m.ImageSubPath = sub
 	default:
-		if m.HostPath, err = r.Volumes.SubPath(r.Pod, volume, vm.Name, r.Container.Name, index, sub); err != nil {
+		if m.HostPath, err = r.Volumes.SubPath(r.Pod, volume, vm.Name, r.Container.Name, index, cmp.Or(sub, ".")); err != nil {
 			return nil, err
 		}
 	}

@@ -27,8 +27,8 @@ func withOptions(r Request) (Request, containeroptions.Options, error) {
 		return r, o, fmt.Errorf("annotation %s%s: %w", containeroptions.Prefix, r.Container.Name, err)
 	} else if len(r.ImageVolumes) > maxImageVolumes {
 		return r, o, fmt.Errorf("the image has more than %d VOLUMEs", maxImageVolumes)
-	} else if o.ImageVolumes == "" {
-		return r, o, nil
+	} else if err := checkExisting(r, o); err != nil || o.ImageVolumes == "" {
+		return r, o, err
 	}
 	c := *r.Container
 	i := slices.IndexFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == o.ImageVolumes })
@@ -44,6 +44,24 @@ func withOptions(r Request) (Request, containeroptions.Options, error) {
 	}
 	r.Container = &c
 	return r, o, nil
+}
+
+// checkExisting returns an error if the source of a mount in o.Existing is missing, before anything creates it. A subPath
+// is not looked up, since its links would tell the pod which files the node has.
+func checkExisting(r Request, o containeroptions.Options) error {
+	for _, m := range r.Container.VolumeMounts {
+		if !slices.Contains(o.Existing, m.MountPath) {
+			continue
+		}
+		volume, err := r.Volumes.Volume(r.Pod, m.Name)
+		if err == nil {
+			_, err = os.Stat(volume.Path)
+		}
+		if err != nil {
+			return fmt.Errorf("the source of %s is not created: %w", m.MountPath, err)
+		}
+	}
+	return nil
 }
 
 // applyOptions changes a container's configuration.
@@ -76,11 +94,6 @@ func applyMountOptions(r Request, o *containeroptions.Options, cfg *runtimeapi.C
 	var fill []string
 	for i, spec := range r.Container.VolumeMounts {
 		m := cfg.Mounts[first+i]
-		if slices.Contains(o.Existing, spec.MountPath) {
-			if _, err := os.Stat(m.HostPath); err != nil {
-				return fmt.Errorf("the source of %s is not created: %w", spec.MountPath, err)
-			}
-		}
 		if slices.Contains(o.Devices, spec.MountPath) {
 			permissions := "rwm"
 			if m.Readonly {

@@ -7,14 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/datadir"
-	"skiff/internal/files/paths"
 	"skiff/internal/host/mounts"
 	"skiff/internal/protocol/volumeapi"
 	"skiff/internal/protocol/volumedata"
@@ -58,28 +56,6 @@ func (m *Manager) resolve(folder string) (string, error) {
 	return path, err
 }
 
-// follow refuses a path whose disk is missing, or that leads through a link in the folder of a volume, where a container
-// may have made it. Applications often share a tree: one has /srv/media, and another /srv/media/downloads.
-func (m *Manager) follow(folder string) (string, error) {
-	if err := mounts.CheckPresent(m.absolute(folder)); err != nil {
-		return "", err
-	}
-	return paths.Follow(m.absolute(folder), func(link string) error {
-		if m.isInFolder(filepath.Dir(link)) {
-			return fmt.Errorf("%s is a symbolic link that a container may have made: if it is yours, mount its target instead", link)
-		}
-		return nil
-	})
-}
-
-// isInFolder reports whether a path without links is the folder of one of the node's volumes, or is in one.
-func (m *Manager) isInFolder(path string) bool {
-	places, _ := m.dirs[0].list("", "") // where locateFolder puts them; it may not exist yet
-	return slices.ContainsFunc(places, func(p place) bool {
-		return p.folder() != "" && paths.Within(path, paths.Resolve(m.absolute(p.folder())))
-	})
-}
-
 // LacksFolder reports whether there is nothing at the path of a folder, although its disk is there and it could be made.
 func (m *Manager) LacksFolder(folder string) bool {
 	_, err := m.follow(folder)
@@ -101,10 +77,10 @@ func (m *Manager) locateFolder(claim *corev1.PersistentVolumeClaim, v *corev1.Pe
 		return "", err
 	}
 	path, err := m.resolve(folder)
-	if err != nil {
+	if err != nil && !errors.Is(err, errPlanted) { // which is no reason to report the volume as lost
 		return "", err
 	}
-	return path, m.standFor(p, volumeapi.RecordOf(claim, v))
+	return path, cmp.Or(err, m.standFor(p, volumeapi.RecordOf(claim, v)))
 }
 
 // standFor creates the empty directory of a volume. Without the record, backups would read that. The caller holds m.mu.

@@ -107,7 +107,24 @@ func TestFolderBehindLink(t *testing.T) {
 	if exists(root + "/etc/new") {
 		t.Error("a directory was made behind the link")
 	}
-	if path, err := locate(other, "own/films"); path != root+"/media/films" {
+	if path, err := locate("pvc-00000000-0000-0000-0000-000000000003", "own/films"); path != root+"/media/films" {
 		t.Errorf("the administrator's link leads to %q: %v", path, err)
+	}
+
+	if err := errors.Join(os.Symlink("films", root+"/media/latest"), os.Symlink("..", root+"/media/films/up")); err != nil {
+		t.Fatal(err)
+	}
+	const refused = "refused"
+	for hostPath, want := range map[string]string{
+		"etc": "", "media": "", "own": "", "media/new": "/media/new", "own/latest/a": "/media/films/a",
+		"media/planted/shadow": refused, "onward": refused, "media/films/up": refused,
+	} {
+		got, err := n.Exposed(filepath.Join(root, hostPath))
+		if errors.Is(err, errPlanted) {
+			got = refused
+		}
+		if strings.TrimPrefix(got, root) != want {
+			t.Errorf("the hostPath %s leads to %q, expected %q: %v", hostPath, got, want, err)
+		}
 	}
 }

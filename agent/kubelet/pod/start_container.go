@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -146,6 +147,8 @@ func (m *Manager) startContainer(ctx, patience context.Context, w *worker, r sta
 	if err != nil {
 		return m.failedStart(ctx, r, reasonConfigError, err)
 	}
+	unpin := sync.OnceFunc(func() { m.unpin(ctx, r) })
+	defer unpin()
 	cfg, err := m.cfg.Node.ContainerConfig(ctx, container.Request{
 		Pod: r.pod, Container: r.container, Restarts: r.restarts, PodIPs: r.ips, Image: img, Images: volumes, ImageVolumes: imageVolumes,
 		TargetID: r.target, RuntimeHandler: h.name, Features: h.features, Volumes: m.cfg.Volumes, Devices: devices,
@@ -178,11 +181,20 @@ func (m *Manager) startContainer(ctx, patience context.Context, w *worker, r sta
 		return e
 	}
 	done() // a hook may take any time
+	unpin()
 	if m.cfg.Started != nil {
 		m.cfg.Started(created.ContainerId, logPath)
 	}
 	m.cfg.Events.Event(container.Ref(r.pod, r.container.Name), corev1.EventTypeNormal, "Started", "Container started")
 	return m.postStart(ctx, w, r, created.ContainerId)
+}
+
+func (m *Manager) unpin(ctx context.Context, r startRequest) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopDelay)
+	defer cancel()
+	if err := m.cfg.Volumes.Unpin(ctx, r.pod.UID, r.container.Name); err != nil {
+		m.cfg.Log.Warn("a folder stays mounted in the data directory until its pod ends", "pod", r.pod.Namespace+"/"+r.pod.Name, "err", err)
+	}
 }
 
 // runContainer starts a created container. The runtime would report an interrupted start as a failure of the

@@ -7,15 +7,23 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"skiff/agent/kubelet/container"
 	"skiff/internal/host/mounts"
 )
 
-// hostPath returns the real path of a hostPath volume.
-func (m *Manager) hostPath(path string) (string, error) {
-	if m.cfg.HostPath == nil {
-		return path, nil
+// hostPath returns where a hostPath volume is.
+func (m *Manager) hostPath(path string) (v container.Volume, err error) {
+	if m.cfg.HostPath != nil {
+		if path, err = m.cfg.HostPath(path); err != nil {
+			return v, err
+		}
 	}
-	return m.cfg.HostPath(path)
+	if m.cfg.Exposed != nil {
+		if target, err := m.cfg.Exposed(path); err != nil || target != "" {
+			return container.Volume{Path: target, NoLinks: true}, err
+		}
+	}
+	return container.Volume{Path: path}, nil
 }
 
 // checkHostPath checks that the path on the node has the expected type, and creates it if the type

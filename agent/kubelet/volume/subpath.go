@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/files/paths"
 	"skiff/internal/files/podfile"
 )
 
@@ -28,6 +30,9 @@ func (m *Manager) SubPath(pod *corev1.Pod, volume container.Volume, name, contai
 	}
 	if !filepath.IsLocal(sub) {
 		return "", fmt.Errorf("unable to provision SubPath `%s`: must not contain '..'", sub)
+	}
+	if volume.NoLinks {
+		return m.pin(pod, name, containerName, index, filepath.Join(volume.Path, sub))
 	}
 	// Details are only logged. In the error, they would reveal the node's files to the pod. Any user can
 	// cause them, so they must not fill the log.
@@ -48,19 +53,46 @@ func (m *Manager) SubPath(pod *corev1.Pod, volume container.Volume, name, contai
 		return "", fmt.Errorf("failed to prepare subPath for volumeMount %q of container %q", name, containerName)
 	}
 	defer unix.Close(fd)
-	if opened, _ := os.Readlink("/proc/self/fd/" + strconv.Itoa(fd)); volume.NoLinks && opened != filepath.Join(volume.Path, sub) {
-		return "", fmt.Errorf("subPath %s of container %q leads through a symbolic link: remove the link, or mount its target", sub, containerName)
-	}
 	target := filepath.Join(m.dir(pod.UID), subPathsDir, name, containerName, strconv.Itoa(index))
-	if err = m.bind(fd, target); err == nil && !isBidirectional(pod, name) {
-		// Otherwise, the disks that are mounted in the directory would be unmounted with the pod, on the node too.
-		err = m.cfg.Mounter.Mount("", target, "", unix.MS_SLAVE|unix.MS_REC, "")
-	}
-	if err != nil {
+	if err := m.bindFor(pod, name, fd, target); err != nil {
 		m.cfg.Log.Debug("cannot mount subPath", "pod", pod.Namespace+"/"+pod.Name, "volume", name, "err", err)
 		return "", fmt.Errorf("failed to prepare subPath for volumeMount %q of container %q", name, containerName)
 	}
 	return target, nil
+}
+
+// bindFor is bind for a volume of a pod.
+func (m *Manager) bindFor(pod *corev1.Pod, volume string, fd int, target string) error {
+	if err := m.bind(fd, target); err != nil || isBidirectional(pod, volume) {
+		return err
+	}
+	return m.stopPropagation(target)
+}
+
+// stopPropagation keeps the disks that are mounted in a directory from being unmounted with a bind mount of it.
+func (m *Manager) stopPropagation(target string) error {
+	return m.cfg.Mounter.Mount("", target, "", unix.MS_SLAVE|unix.MS_REC, "")
+}
+
+// unbindBelow removes the mounts that bind has made below a directory.
+func (m *Manager) unbindBelow(ctx context.Context, dir string) error {
+	if _, err := os.Lstat(dir); errors.Is(err, unix.ENOENT) {
+		return nil
+	}
+	_, err := call(ctx, &m.calls, "", dir, func(context.Context) (struct{}, error) {
+		points, err := m.cfg.Mounter.MountsBelow(dir)
+		if len(points) == 0 {
+			return struct{}{}, err
+		}
+		for _, point := range points {
+			// The paths of inner mounts lead through a pod's directories.
+			if !slices.ContainsFunc(points, func(outer string) bool { return paths.Within(filepath.Dir(point), outer) }) {
+				_ = m.stopPropagation(point) // a mount whose server is gone must still be removed
+			}
+		}
+		return struct{}{}, unmountBelow(m.cfg.Mounter, dir)
+	})
+	return err
 }
 
 // isBidirectional reports whether what a pod mounts in a volume is meant to reach the node.

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (m *Manager) TearDown(ctx context.Context, uid types.UID) error {
 func (m *Manager) Unmount(ctx context.Context, uid types.UID) error {
 	dir := m.dir(uid)
 	// The mounts of subPaths keep their volumes busy.
-	if err := m.unmountBelow(ctx, filepath.Join(dir, subPathsDir)); err != nil {
+	if err := cmp.Or(m.unbindBelow(ctx, filepath.Join(dir, subPathsDir)), m.unbindBelow(ctx, filepath.Join(dir, pinsDir))); err != nil {
 		return err
 	}
 	if err := m.tearDownDriven(ctx, uid); err != nil {

@@ -6,6 +6,7 @@
 //
 //	volumes/kubernetes.io~configmap/NAME      a volume
 //	volume-subpaths/VOLUME/CONTAINER/INDEX    a bind mount of a subPath
+//	volume-pins/CONTAINER/INDEX               not upstream's: one that only exists during a start
 //	mounted/VOLUME                            not upstream's: fsGroup has been applied since the boot
 //
 // SetUp is idempotent. It also updates ConfigMaps, Secrets and tokens in running pods. There is no
@@ -44,6 +45,8 @@ type Config struct {
 	PodCertificates PodCertificates
 	// HostPath returns the real path of a hostPath volume. If it is nil, they are the same.
 	HostPath func(path string) (string, error)
+	// Exposed, if not nil, returns where such a path leads if containers can change that, and otherwise "".
+	Exposed func(path string) (string, error)
 	// LocalVolume returns the directory of a volume of Skiff's own provisioner, to which the claim is bound. If
 	// it is nil, that is the path in the volume.
 	LocalVolume func(*corev1.PersistentVolumeClaim, *corev1.PersistentVolume) (string, error)
@@ -186,11 +189,11 @@ func (m *Manager) setUp(ctx context.Context, pod *corev1.Pod, v *corev1.Volume, 
 	case v.EmptyDir != nil:
 		return 0, m.setUpEmptyDir(pod, v)
 	case v.HostPath != nil:
-		path, err := m.hostPath(v.HostPath.Path)
+		at, err := m.hostPath(v.HostPath.Path)
 		if err != nil {
 			return 0, err
 		}
-		return 0, checkHostPath(&corev1.HostPathVolumeSource{Path: path, Type: v.HostPath.Type})
+		return 0, checkHostPath(&corev1.HostPathVolumeSource{Path: at.Path, Type: v.HostPath.Type})
 	case v.ConfigMap != nil, v.Secret != nil, v.DownwardAPI != nil, v.Projected != nil:
 		return m.setUpProjected(ctx, pod, v, podIPs, room)
 	case v.Image != nil:
@@ -208,8 +211,7 @@ func (m *Manager) Volume(pod *corev1.Pod, name string) (container.Volume, error)
 		}
 		switch {
 		case v.HostPath != nil:
-			path, err := m.hostPath(v.HostPath.Path)
-			return container.Volume{Path: path}, err
+			return m.hostPath(v.HostPath.Path)
 		case v.EmptyDir != nil:
 			return container.Volume{Path: m.path(pod.UID, v)}, nil
 		case v.ConfigMap != nil, v.Secret != nil, v.DownwardAPI != nil, v.Projected != nil:
