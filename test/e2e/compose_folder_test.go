@@ -124,6 +124,22 @@ func TestComposeSharedTree(t *testing.T) {
 		k.says("symbolic link that a container may have made", "kubectl", "-n", name, "get", "events")
 	}
 
+	t.Log("nor for a pod, through a subPath or a PersistentVolume")
+	plain := directory(t, k.Host, "manifests") + "/plain.yaml"
+	write(t, plain, fmt.Sprintf(`---
+{apiVersion: v1, kind: PersistentVolume, metadata: {name: static}, spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Mi}, hostPath: {path: /%[1]s}}}
+---
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: static}, spec: {storageClassName: "", accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: static}, spec: {volumes: [{name: v, persistentVolumeClaim: {claimName: static}}],
+  containers: [{name: main, image: %[2]q, volumeMounts: [{name: v, mountPath: /v}]}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: above}, spec: {volumes: [{name: v, hostPath: {path: /}}],
+  containers: [{name: main, image: %[2]q, volumeMounts: [{name: v, mountPath: /v, subPath: %[1]s}]}]}}`, media[1:]+"/films/planted", host.BoxImage))
+	for _, name := range []string{"static", "above"} {
+		k.says("symbolic link that a container may have made", "kubectl", "get", "events", "--field-selector", "involvedObject.name="+name)
+	}
+
 	t.Log("unless it stays in the tree")
 	k.inNotes("mkdir -p /media/new; ln -sfn films/disk/film /media/latest; echo done", "done")
 	run("player", media+"/latest:/film:ro, "+media+"/new:/new")

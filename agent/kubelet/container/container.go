@@ -19,6 +19,8 @@ type Volume struct {
 	// NoLinks is true if neither Path nor a subPath may lead through symbolic links, which containers can make
 	// at any time. Such a volume is only mounted through Volumes.SubPath.
 	NoLinks bool
+	// IsOfNode is true for any path that a user has named. A subPath of it may lead into a tree of other containers.
+	IsOfNode bool
 	// Writable is the volume's compose.WritableAnnotation.
 	Writable string
 	// Image, if set, is the image that the runtime mounts. Path is then unused.

@@ -80,7 +80,10 @@ func (m *Manager) locateFolder(claim *corev1.PersistentVolumeClaim, v *corev1.Pe
 	if err != nil && !errors.Is(err, errPlanted) { // which is no reason to report the volume as lost
 		return "", err
 	}
-	return path, cmp.Or(err, m.standFor(p, volumeapi.RecordOf(claim, v)))
+	if err := cmp.Or(err, m.standFor(p, volumeapi.RecordOf(claim, v))); err != nil {
+		return "", err
+	}
+	return path, m.noteMounted(folder, path)
 }
 
 // standFor creates the empty directory of a volume. Without the record, backups would read that. The caller holds m.mu.

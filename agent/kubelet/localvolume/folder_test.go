@@ -127,4 +127,11 @@ func TestFolderBehindLink(t *testing.T) {
 			t.Errorf("the hostPath %s leads to %q, expected %q: %v", hostPath, got, want, err)
 		}
 	}
+
+	if err := errors.Join(os.RemoveAll(root+"/media/films"), os.Symlink("../etc", root+"/media/films"), os.Symlink("/usr", root+"/etc/link")); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := n.Exposed(root + "/etc/link"); got != "" || err != nil {
+		t.Errorf("a replaced folder casts doubt on the links at its target: %q, %v", got, err)
+	}
 }

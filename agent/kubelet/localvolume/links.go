@@ -1,11 +1,14 @@
 package localvolume
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
+	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/paths"
 	"skiff/internal/host/mounts"
 )
@@ -29,7 +32,7 @@ func (m *Manager) follow(folder string) (string, error) {
 	})
 }
 
-// Exposed returns where the path of a hostPath volume leads if containers can change that, and otherwise "". A link
+// Exposed returns where the path of a hostPath or local volume leads if containers can change that, and otherwise "". A link
 // may only lead to what its maker has anyway, as those of certbot do from live to archive.
 func (m *Manager) Exposed(path string) (string, error) {
 	trees := m.trees()
@@ -59,8 +62,8 @@ func (m *Manager) Exposed(path string) (string, error) {
 
 // A tree is the folder of one of the node's volumes.
 type tree struct {
-	// name is the absolute path as the user wrote it, and path where that leads.
-	name, path string
+	// path is where it was last mounted from.
+	path string
 	// isPartial is true for an application's own folder, of which containers only have parts.
 	isPartial bool
 }
@@ -68,15 +71,37 @@ type tree struct {
 // has reports whether a path without links is below the tree's top.
 func (t tree) has(path string) bool { return paths.Within(filepath.Dir(path), t.path) }
 
+// trees touches none of the folders: one may be on a NAS that hangs, or have been replaced by a link to /.
 func (m *Manager) trees() (all []tree) {
+	for folder, path := range m.mountedFolders() {
+		all = append(all, tree{path, !filepath.IsAbs(folder)})
+	}
+	return all
+}
+
+// foldersFile has the result of mountedFolders, if a folder is behind a link of the administrator.
+func (m *Manager) foldersFile() string { return filepath.Join(m.cfg.DataDir, "agent", "folders.json") }
+
+// mountedFolders returns the path without links for the folder of each volume.
+func (m *Manager) mountedFolders() map[string]string {
+	var known map[string]string
+	_ = atomicfile.ReadJSON(m.foldersFile(), &known) // the next mount writes it again
+	all := map[string]string{}
 	places, _ := m.dirs[0].list("", "") // where locateFolder puts them; it may not exist yet
 	for _, p := range places {
 		if folder := p.folder(); folder != "" {
-			all = append(all, tree{m.absolute(folder), paths.Resolve(m.absolute(folder)), !filepath.IsAbs(folder)})
+			all[folder] = cmp.Or(known[folder], m.absolute(folder))
 		}
 	}
-	// A folder that has been replaced by a link to /etc is not mounted, and casts no doubt on the links there.
-	return slices.DeleteFunc(slices.Clone(all), func(t tree) bool {
-		return slices.ContainsFunc(all, func(outer tree) bool { return paths.Within(t.name, outer.name) && !paths.Within(t.path, outer.path) })
-	})
+	return all
+}
+
+// noteMounted records the path of a volume's folder. The caller holds m.mu.
+func (m *Manager) noteMounted(folder, path string) error {
+	all := m.mountedFolders()
+	if all[folder] == path {
+		return nil
+	}
+	all[folder] = path
+	return cmp.Or(os.MkdirAll(filepath.Dir(m.foldersFile()), 0o700), atomicfile.WriteJSON(m.foldersFile(), all))
 }

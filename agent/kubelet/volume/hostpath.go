@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/kubelet/container"
@@ -18,17 +19,12 @@ func (m *Manager) hostPath(path string) (v container.Volume, err error) {
 			return v, err
 		}
 	}
-	if m.cfg.Exposed != nil {
-		if target, err := m.cfg.Exposed(path); err != nil || target != "" {
-			return container.Volume{Path: target, NoLinks: true}, err
-		}
-	}
-	return container.Volume{Path: path}, nil
+	return m.guard(path)
 }
 
 // checkHostPath checks that the path on the node has the expected type, and creates it if the type
-// is one of the OrCreate types.
-func checkHostPath(h *corev1.HostPathVolumeSource) error {
+// is one of the OrCreate types. noLinks is as in container.Volume.
+func checkHostPath(h *corev1.HostPathVolumeSource, noLinks bool) error {
 	info, err := os.Stat(h.Path)
 	exists := err == nil
 	if !exists { // without a type, the runtime creates it
@@ -42,14 +38,14 @@ func checkHostPath(h *corev1.HostPathVolumeSource) error {
 	switch *h.Type {
 	case corev1.HostPathDirectoryOrCreate:
 		if !exists {
-			return makeDir(h.Path)
+			return makeDir(h.Path, noLinks)
 		}
 		return expect(info.IsDir(), "%s is not a directory", h.Path)
 	case corev1.HostPathDirectory:
 		return expect(exists && info.IsDir(), "%s is not a directory", h.Path)
 	case corev1.HostPathFileOrCreate:
 		if !exists {
-			return makeFile(h.Path)
+			return makeFile(h.Path, noLinks)
 		}
 		return expect(info.Mode().IsRegular(), "%s is not a file", h.Path)
 	case corev1.HostPathFile:
@@ -71,16 +67,31 @@ func expect(ok bool, format, path string) error {
 	return fmt.Errorf("hostPath type check failed: "+format, path)
 }
 
-func makeDir(path string) error {
+func makeDir(path string, noLinks bool) error {
+	if noLinks {
+		fd, err := openWithoutLinks(path)
+		if err != nil {
+			return err
+		}
+		return unix.Close(fd)
+	}
 	if err := os.MkdirAll(path, 0o755); err != nil {
 		return err
 	}
 	return os.Chmod(path, 0o755)
 }
 
-func makeFile(path string) error {
+func makeFile(path string, noLinks bool) error {
 	if _, err := os.Stat(filepath.Dir(path)); err != nil {
 		return err
+	}
+	if noLinks {
+		dir, err := openWithoutLinks(filepath.Dir(path))
+		if err != nil {
+			return err
+		}
+		defer unix.Close(dir)
+		path = fmt.Sprintf("/proc/self/fd/%d/%s", dir, filepath.Base(path))
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDONLY, 0o644)
 	if info, statErr := os.Stat(path); err != nil && statErr == nil && info.Mode().IsRegular() {

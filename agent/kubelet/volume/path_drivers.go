@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,10 @@ import (
 )
 
 // hostPathDriver provides persistent volumes of type hostPath. They are used in place.
-type hostPathDriver struct{}
+type hostPathDriver struct{ guard guard }
+
+// guard is Manager.guard.
+type guard func(path string) (container.Volume, error)
 
 func (hostPathDriver) Name() string { return "host-path" }
 
@@ -32,12 +36,15 @@ func (hostPathDriver) Supports(s *Source) bool {
 // ManagesGroup implements Driver. Like upstream's, it leaves the node's files alone.
 func (hostPathDriver) ManagesGroup(*Source) bool { return false }
 
-func (hostPathDriver) SetUp(_ context.Context, s *Source) (container.Volume, error) {
-	v := locate(s, s.Volume.Spec.HostPath.Path)
+func (d hostPathDriver) SetUp(_ context.Context, s *Source) (container.Volume, error) {
+	v, err := d.guard.locate(s, s.Volume.Spec.HostPath.Path)
+	if err != nil {
+		return v, err
+	}
 	// A container that has one part of a folder must not get others by a link.
-	v.NoLinks = volumeapi.IsLocal(s.Volume) && volumeapi.FolderOf(s.Volume) != ""
+	v.NoLinks = v.NoLinks || volumeapi.IsLocal(s.Volume) && volumeapi.FolderOf(s.Volume) != ""
 	v.Writable = s.Volume.Annotations[compose.WritableAnnotation]
-	return v, checkHostPath(s.Volume.Spec.HostPath)
+	return v, checkHostPath(&corev1.HostPathVolumeSource{Path: cmp.Or(v.Path, v.Device), Type: s.Volume.Spec.HostPath.Type}, v.NoLinks)
 }
 
 func (hostPathDriver) TearDown(context.Context, string) error { return nil }
@@ -47,6 +54,7 @@ func (hostPathDriver) TearDown(context.Context, string) error { return nil }
 type localDriver struct {
 	mounter Mounter
 	log     *slog.Logger
+	guard   guard
 }
 
 func (localDriver) Name() string { return "local-volume" }
@@ -57,6 +65,10 @@ func (localDriver) ManagesGroup(*Source) bool { return true }
 
 func (d localDriver) SetUp(ctx context.Context, s *Source) (container.Volume, error) {
 	path := s.Volume.Spec.Local.Path
+	v, err := d.guard.locate(s, path)
+	if err != nil {
+		return v, err
+	}
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -70,9 +82,9 @@ func (d localDriver) SetUp(ctx context.Context, s *Source) (container.Volume, er
 	case !s.IsBlock() && !info.IsDir():
 		return container.Volume{}, fmt.Errorf("path %q is neither a directory nor a block device", path)
 	case !s.IsBlock():
-		return locate(s, path), d.show(s)
+		return v, d.show(s)
 	}
-	return locate(s, path), nil
+	return v, nil
 }
 
 // show mounts a directory where upstream has it, and where backup tools look for it. It is read-only there, so that
@@ -122,9 +134,13 @@ func (d localDriver) mount(ctx context.Context, s *Source) (container.Volume, er
 
 func (localDriver) TearDown(context.Context, string) error { return nil }
 
-func locate(s *Source, path string) container.Volume {
-	if s.IsBlock() {
-		return container.Volume{Device: path, ReadOnly: s.ReadOnly}
+func (g guard) locate(s *Source, path string) (v container.Volume, err error) {
+	if v.Path = path; !volumeapi.IsLocal(s.Volume) { // Skiff's own have been checked
+		v, err = g(path)
 	}
-	return container.Volume{Path: path, ReadOnly: s.ReadOnly}
+	if s.IsBlock() {
+		v = container.Volume{Device: v.Path}
+	}
+	v.ReadOnly = s.ReadOnly
+	return v, err
 }

@@ -13,6 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"skiff/agent/kubelet/container"
+	"skiff/internal/files/paths"
 )
 
 // pinsDir is like subPathsDir, for volumes with NoLinks. Those are folders of the user, which a deletion of the data
@@ -20,6 +23,30 @@ import (
 const pinsDir = "volume-pins"
 
 var errLink = errors.New("is a symbolic link that a container may have made: remove it, or mount its target")
+
+// guard returns the volume for a path of the node. It has NoLinks if other containers can change where that leads.
+func (m *Manager) guard(path string) (container.Volume, error) {
+	if m.cfg.Exposed == nil {
+		return container.Volume{Path: path}, nil
+	}
+	target, err := m.cfg.Exposed(path)
+	return container.Volume{Path: cmp.Or(target, path), NoLinks: target != "", IsOfNode: true}, err
+}
+
+// toPin returns the path that SubPath must open without following links, "" if sub is an ordinary subPath.
+func (m *Manager) toPin(v container.Volume, sub string) (string, error) {
+	at := container.Volume{Path: filepath.Join(v.Path, sub), NoLinks: v.NoLinks}
+	if v.IsOfNode {
+		var err error // would reveal the node's files to the pod
+		if at, err = m.guard(at.Path); err != nil || at.NoLinks && !paths.Within(at.Path, paths.Resolve(v.Path)) {
+			return "", fmt.Errorf("a part of subPath %s %w", sub, errLink)
+		}
+	}
+	if !at.NoLinks && !v.NoLinks {
+		return "", nil
+	}
+	return at.Path, nil
+}
 
 // pin is SubPath for a volume with NoLinks.
 func (m *Manager) pin(pod *corev1.Pod, name, containerName string, index int, path string) (string, error) {

@@ -31,8 +31,10 @@ func (m *Manager) SubPath(pod *corev1.Pod, volume container.Volume, name, contai
 	if !filepath.IsLocal(sub) {
 		return "", fmt.Errorf("unable to provision SubPath `%s`: must not contain '..'", sub)
 	}
-	if volume.NoLinks {
-		return m.pin(pod, name, containerName, index, filepath.Join(volume.Path, sub))
+	if path, err := m.toPin(volume, sub); err != nil {
+		return "", err
+	} else if path != "" {
+		return m.pin(pod, name, containerName, index, path)
 	}
 	// Details are only logged. In the error, they would reveal the node's files to the pod. Any user can
 	// cause them, so they must not fill the log.

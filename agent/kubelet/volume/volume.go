@@ -45,7 +45,7 @@ type Config struct {
 	PodCertificates PodCertificates
 	// HostPath returns the real path of a hostPath volume. If it is nil, they are the same.
 	HostPath func(path string) (string, error)
-	// Exposed, if not nil, returns where such a path leads if containers can change that, and otherwise "".
+	// Exposed, if not nil, returns where a path of the node leads if containers can change that, and otherwise "".
 	Exposed func(path string) (string, error)
 	// LocalVolume returns the directory of a volume of Skiff's own provisioner, to which the claim is bound. If
 	// it is nil, that is the path in the volume.
@@ -82,7 +82,9 @@ type Manager struct {
 
 // New returns a Manager.
 func New(cfg Config) *Manager {
-	return &Manager{cfg: cfg, operations: newOperations(), drivers: append([]Driver{hostPathDriver{}, localDriver{cfg.Mounter, cfg.Log}}, cfg.Drivers...)}
+	m := &Manager{cfg: cfg, operations: newOperations()}
+	m.drivers = append([]Driver{hostPathDriver{m.guard}, localDriver{cfg.Mounter, cfg.Log, m.guard}}, cfg.Drivers...)
+	return m
 }
 
 // MountError is returned if volumes cannot be set up. Its message is used in the FailedMount event.
@@ -193,7 +195,7 @@ func (m *Manager) setUp(ctx context.Context, pod *corev1.Pod, v *corev1.Volume, 
 		if err != nil {
 			return 0, err
 		}
-		return 0, checkHostPath(&corev1.HostPathVolumeSource{Path: at.Path, Type: v.HostPath.Type})
+		return 0, checkHostPath(&corev1.HostPathVolumeSource{Path: at.Path, Type: v.HostPath.Type}, at.NoLinks)
 	case v.ConfigMap != nil, v.Secret != nil, v.DownwardAPI != nil, v.Projected != nil:
 		return m.setUpProjected(ctx, pod, v, podIPs, room)
 	case v.Image != nil:

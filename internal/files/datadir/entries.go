@@ -21,7 +21,7 @@ var state = slices.Concat(
 		"logs/pods/*_*_" + uuid, "logs/pods/*_*_" + hex(32), logLinks,
 		"pods/" + uuid, "pods/" + hex(32),
 	},
-	in("agent", "node.key", "authority.crt", "former-authorities", "client.crt", "serving.crt", "cluster.json", "server", "offline.db", "wireguard.key", "addresses"),
+	in("agent", "node.key", "authority.crt", "former-authorities", "client.crt", "serving.crt", "cluster.json", "server", "offline.db", "wireguard.key", "addresses", "folders.json"),
 	in("audit", "audit.log", "audit-????-??-??T*.log", "audit-????-??-??T*.log.gz"),
 	in("audit", "audit-overflow.log", "audit-overflow-????-??-??T*.log", "audit-overflow-????-??-??T*.log.gz"),
 	in("containerd", "io.containerd.*", "skiff.lock", "room", "room-[0-9]*", "snapshotter", "tmpmounts", "overlay-check*", "skiff-images.json", "skiff-salvage"),
