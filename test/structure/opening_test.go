@@ -36,7 +36,7 @@ var openers = map[string]string{
 	"only the node writes to the directory of permits":                                 `fence.startProgram`,
 	"the directory is new, and pods get it read-only":                                  `volume.writeContent`,
 	"the type was checked, and no container has the layer yet":                         `containerd.readDir containerd.syncPath`,
-	"its flags, which are in a variable, include O_DIRECTORY, O_EXCL or O_PATH":        `copytree.openAt diskusage.openDir`,
+	"its flags, which are in a variable, include O_DIRECTORY, O_EXCL or O_PATH":        `copytree.openAt diskusage.openDir volume.openEntry`,
 }
 
 // TestOpeners checks that root never opens what an image or a pod controls before it knows the file's type.

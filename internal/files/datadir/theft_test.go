@@ -23,7 +23,7 @@ var afterTheft = map[string][]string{
 	"not secret": slices.Concat(
 		[]string{EndedTokensFile, ClusterFile, SeenFile, RunningFile, "recovered", "upgrade.json", "stuck.txt", "assignments.json", "claims.json", "devices.json", "image-pulls.json",
 			"imported-images.json", "cni/", "bin/", "releases/", "quickstart.log", "quickstart.pid"},
-		in("agent", "authority.crt", "former-authorities", "client.crt", "serving.crt", "cluster.json", "server", "addresses"),
+		in("agent", "authority.crt", "former-authorities", "client.crt", "serving.crt", "cluster.json", "server", "addresses", "folders.json"),
 		in(PKIDir, "server-ca.crt", "client-ca.crt", "front-proxy-ca.crt", "peer-ca.crt", "kubelet-serving-ca.crt", "former-authorities", "lockdown", "ended-passphrases"),
 		in(StoreDir, "identity.json", "etcd.json", "branches.json", "lock", "purged")),
 }
