@@ -16,13 +16,14 @@ import (
 
 	"skiff/agent/kubelet/container"
 	"skiff/internal/files/paths"
+	"skiff/internal/host/mounts"
 )
 
 // pinsDir is like subPathsDir, for volumes with NoLinks. Those are folders of the user, which a deletion of the data
 // directory must not reach, so they are only mounted here while a container starts.
 const pinsDir = "volume-pins"
 
-var errLink = errors.New("is a symbolic link that a container may have made: remove it, or mount its target")
+var errLink = errors.New("is a symbolic link that a container may have made: if it is yours, mount its target instead")
 
 // guard returns the volume for a path of the node. It has NoLinks if other containers can change where that leads.
 func (m *Manager) guard(path string) (container.Volume, error) {
@@ -45,7 +46,23 @@ func (m *Manager) toPin(v container.Volume, sub string) (string, error) {
 	if !at.NoLinks && !v.NoLinks {
 		return "", nil
 	}
-	return at.Path, nil
+	return at.Path, checkCreatable(v, at.Path)
+}
+
+// checkCreatable keeps an application from starting on an empty directory in place of a folder or a disk that has gone
+// since its volume was set up.
+func checkCreatable(v container.Volume, path string) error {
+	if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err := mounts.CheckPresent(path); err != nil {
+		return err
+	}
+	if v.IsOfNode && path == v.Path { // the runtime would create it too
+		return nil
+	}
+	_, err := os.Lstat(v.Path)
+	return err
 }
 
 // pin is SubPath for a volume with NoLinks.

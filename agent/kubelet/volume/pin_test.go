@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"skiff/agent/kubelet/container"
 )
 
 // TestNothingIsCreatedBehindLink has a link that appeared after the path was checked.
@@ -23,6 +25,18 @@ func TestNothingIsCreatedBehindLink(t *testing.T) {
 			if _, missing := os.Stat(path); !errors.Is(err, want) || (missing == nil) != (want == nil) {
 				t.Errorf("%s: got %v and %v, want %v", path, err, missing, want)
 			}
+		}
+	}
+}
+
+// TestMissingFolderStaysMissing restarts a container whose folder was moved away after its volume had been set up.
+func TestMissingFolderStaysMissing(t *testing.T) {
+	m := New(Config{PodsDir: os.DevNull, Mounter: HostMounter{}}) // where nothing can be mounted
+	for _, sub := range []string{".", "data"} {
+		folder := container.Volume{Path: filepath.Join(t.TempDir(), "wiki"), NoLinks: true}
+		_, err := m.SubPath(&corev1.Pod{}, folder, "folder", "web", 0, sub)
+		if _, missing := os.Stat(folder.Path); !errors.Is(err, os.ErrNotExist) || missing == nil {
+			t.Errorf("%s: got %v, and for the folder %v", sub, err, missing)
 		}
 	}
 }
