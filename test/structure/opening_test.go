@@ -32,11 +32,11 @@ var openers = map[string]string{
 		containerd.removeCNICache containerd.syncNetwork containerd.chooseSnapshotter csi.eachStaged image.openPullRecords images.loadRecord iscsi.others
 		localvolume.readDisks localvolume.remember logs.compress pod.restoreResize userns.New userns.write volume.keep
 		tasks.writeJSON tasks.readJSON tasks.enterNew tasks.newInput tasks.hasWriters tasks.start tasks.reopen tasks.holdOutput tasks.open tasks.newTerminal`,
-	"pods only get a mount of the file or directory itself, which they cannot replace": `container.hostsMount localvolume.isEmpty projectquota.open`,
+	"pods only get a mount of the file or directory itself, which they cannot replace": `container.hostsMount projectquota.open`,
 	"only the node writes to the directory of permits":                                 `fence.startProgram`,
 	"the directory is new, and pods get it read-only":                                  `volume.writeContent`,
 	"the type was checked, and no container has the layer yet":                         `containerd.readDir containerd.syncPath`,
-	"its flags, which are in a variable, include O_DIRECTORY, O_EXCL or O_PATH":        `copytree.openAt diskusage.openDir volume.openEntry`,
+	"its flags, which are in a variable, include O_DIRECTORY, O_EXCL or O_PATH":        `copytree.openAt diskusage.openDir`,
 }
 
 // TestOpeners checks that root never opens what an image or a pod controls before it knows the file's type.

@@ -1,6 +1,7 @@
 package datamover
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 
@@ -56,7 +56,7 @@ func (s *Server) serveJob(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(conn, program)
 	})
 	if err != nil && ctx.Err() == nil {
-		s.Log.Warn("a job for the data of a volume has failed", "operation", j.request.Operation, "path", j.process.Dir, "err", err)
+		s.Log.Warn("a job for the data of a volume has failed", "operation", j.request.Operation, "volume", cmp.Or(j.request.Volume, j.request.Place.Name), "err", err)
 	}
 }
 
@@ -90,14 +90,19 @@ func (j *job) prepareVolume() error {
 	if err != nil {
 		return err
 	}
+	dir, letGo, err := j.Volumes.HoldFiles(path)
+	if err != nil {
+		return err
+	}
 	p := &pause{Server: j.Server, job: j.request.Job, path: path, name: name}
-	j.process.Dir, j.process.TempDir, j.process.Pods = path, filepath.Dir(path), p.answer
+	j.process.Dir, j.process.TempDir, j.process.Pods = dir, dir+"/..", p.answer
 	release := func() {}
 	if c, err := j.Volumes.Copy(j.request.Place, false); err == nil {
 		j.ctx, release = j.takeOver(j.ctx, c)
 	}
 	j.finish = func() {
 		defer release()
+		defer letGo()
 		if err := p.resume(context.WithoutCancel(j.ctx)); err != nil {
 			j.Log.Warn("a hook has failed after a backup that has failed as well", "err", err)
 		}
@@ -117,6 +122,12 @@ func (j *job) prepareCopy() error {
 	if j.request.Operation != backupjob.Restore {
 		return nil
 	}
+	c, letGo, err := c.Hold()
+	if err != nil {
+		return err
+	}
+	release := j.finish
+	j.finish = func() { letGo(); release() }
 	j.process.Dir, j.process.StateFile = c.Files(), c.StateFile()
 	return j.Volumes.PrepareFiles(c)
 }

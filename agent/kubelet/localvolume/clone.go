@@ -67,7 +67,12 @@ func (m *Manager) beginClone(p place, r volumeapi.Request) (*clone, error) {
 	if err != nil {
 		return nil, err
 	}
+	dir, release, err := m.HoldFiles(files)
+	if err != nil {
+		return nil, err
+	}
 	if err := m.create(p, r); err != nil {
+		release()
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -76,7 +81,8 @@ func (m *Manager) beginClone(p place, r volumeapi.Request) (*clone, error) {
 	m.clones[path] = c
 	go func() {
 		defer close(c.done)
-		if c.err = copytree.Copy(ctx, c.source, c.temp); c.err != nil {
+		defer release()
+		if c.err = copytree.Copy(ctx, dir, c.temp); c.err != nil {
 			m.cfg.Log.Debug("cannot copy volume", "volume", c.source, "err", c.err)
 			_ = erase(c.temp) // the next attempt removes what is left
 		}

@@ -29,6 +29,8 @@ func areaDir(a volumedata.Area) string { return ".skiff-" + string(a) }
 type Copy struct {
 	place
 	area volumedata.Area
+	// parent is the directory around its folder, if Hold has opened that.
+	parent string
 }
 
 // Dir returns the directory itself.
@@ -37,10 +39,10 @@ func (c Copy) Dir() string { return c.dir.join(areaDir(c.area), c.name) }
 // Repository returns the directory of its repository.
 func (c Copy) Repository() string { return filepath.Join(c.Dir(), "repository") }
 
-// Files returns the directory that can become the volume.
+// Files returns the directory that can become the volume. Call Hold before you change it.
 func (c Copy) Files() string {
-	if folder := c.folder(); folder != "" {
-		return filepath.Join(filepath.Dir(folder), newPrefix+c.name)
+	if c.folder() != "" {
+		return c.besideFolder(newPrefix + c.name)
 	}
 	return filepath.Join(c.Dir(), "files")
 }
@@ -88,7 +90,7 @@ func (m *Manager) findCopy(at volumedata.Place) (Copy, *disks, error) {
 	if err != nil {
 		return Copy{}, nil, err
 	}
-	in := func(dir directory) Copy { return Copy{place{dir, at.Name}, at.Area} }
+	in := func(dir directory) Copy { return Copy{place: place{dir, at.Name}, area: at.Area} }
 	i := slices.Index(m.dirs, directory(filepath.Clean(at.Parent)))
 	if at.Parent == "" {
 		if i = slices.IndexFunc(m.dirs, func(dir directory) bool { return exists(in(dir).Dir()) }); i < 0 {
@@ -238,7 +240,7 @@ func (m *Manager) Report(backups string) (r volumedata.Report) {
 		}
 		for _, area := range areas {
 			for _, p := range list(areaDir(area)) {
-				if dir == m.dirs[0] || (Copy{p, area}).isOf(m.cfg.Node) {
+				if dir == m.dirs[0] || (Copy{place: p, area: area}).isOf(m.cfg.Node) {
 					r.Copies = append(r.Copies, volumedata.Place{Area: area, Parent: string(dir), Name: p.name})
 				}
 			}
@@ -257,7 +259,7 @@ func StoredCopies(dataDir string) (dirs []string) {
 		for _, area := range areas {
 			places, _ := dir.list(areaDir(area), "")
 			for _, p := range places {
-				dirs = append(dirs, Copy{p, area}.Dir())
+				dirs = append(dirs, Copy{place: p, area: area}.Dir())
 			}
 		}
 	}

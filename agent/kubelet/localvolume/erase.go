@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 
 	"skiff/agent/kubelet/localvolume/projectquota"
 	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/paths"
 	"skiff/internal/files/rmtree"
 	"skiff/internal/host/mounts"
 )
@@ -56,7 +58,13 @@ func (p place) condemn(from string) error {
 // condemnCopy is the point of no return for a copy. Its files go by themselves, because they have a quota.
 func (c Copy) condemnCopy() error {
 	if c.folder() != "" { // they may be on another disk, and have only come from a backup
-		if err := erase(c.Files()); err != nil {
+		// If the directory around them is gone, or is a link now, they are not where they were made.
+		held, release, err := c.Hold()
+		if err == nil {
+			defer release()
+			err = erase(held.Files())
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, paths.ErrPlanted) {
 			return err
 		}
 	} else if exists(c.Files()) {
@@ -72,8 +80,8 @@ func (d directory) condemnCopies(selected func(Copy) bool) (err error) {
 	for _, area := range areas {
 		list, failed := d.list(areaDir(area), "")
 		for _, p := range list {
-			if selected(Copy{p, area}) {
-				failed = errors.Join(failed, Copy{p, area}.condemnCopy())
+			if selected(Copy{place: p, area: area}) {
+				failed = errors.Join(failed, Copy{place: p, area: area}.condemnCopy())
 			}
 		}
 		err, _ = errors.Join(err, failed), unix.Rmdir(d.join(areaDir(area))) // it stays if it has other files

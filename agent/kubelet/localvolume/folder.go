@@ -7,12 +7,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/internal/files/atomicfile"
 	"skiff/internal/files/datadir"
+	"skiff/internal/files/paths"
 	"skiff/internal/host/mounts"
 	"skiff/internal/protocol/volumeapi"
 	"skiff/internal/protocol/volumedata"
@@ -35,6 +37,15 @@ func (m *Manager) files(p place) (string, error) {
 		return m.resolve(folder)
 	}
 	return p.live(), nil
+}
+
+// HoldFiles returns a path for the result of Current that no container can redirect until release is called.
+func (m *Manager) HoldFiles(files string) (dir string, release func(), err error) {
+	if slices.Contains(m.dirs, directory(filepath.Dir(files))) {
+		return files, func() {}, nil // pods only have what is in it
+	}
+	held, err := paths.Hold(files)
+	return held.Dir(), held.Close, err
 }
 
 func (m *Manager) absolute(folder string) string {
@@ -70,14 +81,17 @@ func (m *Manager) locateFolder(claim *corev1.PersistentVolumeClaim, v *corev1.Pe
 		p, err = place{m.dirs[0], volumedata.NameOf(v)}, nil
 		// As in Docker, the first use creates the source of a bind mount.
 		if filepath.IsAbs(folder) && m.LacksFolder(folder) && volumedata.StatusOf(v).Backup.Latest.Time.IsZero() {
-			err = os.MkdirAll(folder, 0o755)
+			var path string
+			if path, err = m.follow(folder); err == nil {
+				err = paths.MkdirAll(path)
+			}
 		}
 	}
 	if err != nil {
 		return "", err
 	}
 	path, err := m.resolve(folder)
-	if err != nil && !errors.Is(err, errPlanted) { // which is no reason to report the volume as lost
+	if err != nil && !errors.Is(err, paths.ErrPlanted) { // which is no reason to report the volume as lost
 		return "", err
 	}
 	if err := cmp.Or(err, m.standFor(p, volumeapi.RecordOf(claim, v))); err != nil {
@@ -102,11 +116,30 @@ func (c Copy) folder() (path string) {
 	return path
 }
 
+// Hold returns c with Files that no container can redirect until release is called. It fails if the directory around
+// its folder is missing, or has been replaced by a link.
+func (c Copy) Hold() (_ Copy, release func(), err error) {
+	folder := c.folder()
+	if folder == "" || c.parent != "" {
+		return c, func() {}, nil
+	}
+	held, err := paths.Hold(filepath.Dir(folder))
+	c.parent = held.Path()
+	return c, held.Close, err
+}
+
+// besideFolder returns the path of a name next to the folder that a copy is to replace.
+func (c Copy) besideFolder(name string) string {
+	return filepath.Join(cmp.Or(c.parent, filepath.Dir(c.folder())), name)
+}
+
 // aimAt lets a copy keep its files next to a folder, so that a rename can replace that.
 func (m *Manager) aimAt(c Copy, folder string) error {
 	path, err := m.resolve(folder)
 	if m.LacksFolder(folder) {
-		path, err = m.absolute(folder), os.MkdirAll(filepath.Dir(m.absolute(folder)), 0o755)
+		if path, err = m.follow(folder); err == nil {
+			err = paths.MkdirAll(filepath.Dir(path))
+		}
 	}
 	if err != nil {
 		return err
@@ -120,12 +153,17 @@ func (m *Manager) aimAt(c Copy, folder string) error {
 // replaceFolder is Activate for a copy of a folder. The former files stay next to it, until the user deletes them. The
 // caller holds m.mu.
 func (m *Manager) replaceFolder(c Copy, objects volumeapi.Record) error {
-	folder := c.folder()
-	if exists(c.Files()) {
+	c, release, err := c.Hold()
+	if err != nil {
+		return err
+	}
+	defer release()
+	name := filepath.Base(c.folder())
+	if folder := c.besideFolder(name); exists(c.Files()) {
 		if empty, _ := isEmpty(folder); exists(folder) && !empty {
-			aside := filepath.Join(filepath.Dir(folder), "."+filepath.Base(folder)+".replaced-"+time.Now().UTC().Format(datadir.ReplacedName))
-			m.cfg.Log.Info("keeping a replaced folder", "path", aside)
-			if err := move(folder, aside); err != nil {
+			aside := "." + name + ".replaced-" + time.Now().UTC().Format(datadir.ReplacedName)
+			m.cfg.Log.Info("keeping a replaced folder", "path", filepath.Join(filepath.Dir(c.folder()), aside))
+			if err := move(folder, c.besideFolder(aside)); err != nil {
 				return err
 			}
 		}

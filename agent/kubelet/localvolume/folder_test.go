@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/internal/files/atomicfile"
+	"skiff/internal/files/paths"
 	"skiff/internal/protocol/backupjob"
 	"skiff/internal/protocol/volumeapi"
 	"skiff/internal/protocol/volumedata"
@@ -120,7 +121,7 @@ func TestFolderBehindLink(t *testing.T) {
 		"media/planted/shadow": refused, "onward": refused, "media/films/up": refused,
 	} {
 		got, err := n.Exposed(filepath.Join(root, hostPath))
-		if errors.Is(err, errPlanted) {
+		if errors.Is(err, paths.ErrPlanted) {
 			got = refused
 		}
 		if strings.TrimPrefix(got, root) != want {
@@ -133,5 +134,44 @@ func TestFolderBehindLink(t *testing.T) {
 	}
 	if got, err := n.Exposed(root + "/etc/link"); got != "" || err != nil {
 		t.Errorf("a replaced folder casts doubt on the links at its target: %q, %v", got, err)
+	}
+}
+
+// TestLinkAfterCheck replaces the directory around a folder by a link while it is backed up and restored.
+func TestLinkAfterCheck(t *testing.T) {
+	n, claim, root := newNode(t, Options{}), &corev1.PersistentVolumeClaim{}, paths.Resolve(t.TempDir())
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	pv := volumeapi.NewVolume("pv", claim, &corev1.Node{}, filepath.Join(n.dir, name))
+	pv.Annotations[volumeapi.AnnotationFolder] = root + "/a/data"
+	folder, err := n.Locate(claim, pv)
+	must(err, os.MkdirAll(root+"/outside/data/secret", 0o700), os.Mkdir(root+"/outside/"+newPrefix+name, 0o700))
+	saved, letGo, err := n.HoldFiles(folder)
+	must(err)
+	defer letGo()
+	at, tree := volumedata.Place{Area: volumedata.Restores, Name: name, Folder: folder}, restic.ID{1}
+	c, err := n.Copy(at, true)
+	must(err)
+	c, release, err := c.Hold()
+	must(err)
+	defer release()
+
+	must(os.Rename(root+"/a", root+"/b"), os.Symlink("outside", root+"/a"))
+	if _, _, err := n.HoldFiles(folder); exists(saved+"/secret") || !errors.Is(err, paths.ErrPlanted) {
+		t.Errorf("a backup reads the link's target: %v", err)
+	}
+	must(n.PrepareFiles(c), atomicfile.WriteJSON(c.StateFile(), backupjob.State{Tree: tree}))
+	if _, err := n.Activate(t.Context(), volumedata.Activation{Place: at, Tree: tree, Record: volumeapi.RecordOf(claim, pv)}); !errors.Is(err, paths.ErrPlanted) {
+		t.Errorf("a restore: %v", err)
+	}
+	must(n.Discard(t.Context(), volumedata.Discard{Place: at, Erase: true}))
+	for _, kept := range []string{"outside/data/secret", "outside/" + newPrefix + name, "b/" + newPrefix + name} {
+		if !exists(filepath.Join(root, kept)) {
+			t.Errorf("%s is missing", kept)
+		}
 	}
 }

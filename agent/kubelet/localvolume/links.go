@@ -2,7 +2,6 @@ package localvolume
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,8 +15,6 @@ import (
 // Applications often share a tree: one has /srv/media, and another /srv/media/downloads. The first can replace the
 // directory of the second by a link to any file of the node.
 
-var errPlanted = errors.New("is a symbolic link that a container may have made: if it is yours, mount its target instead")
-
 // follow returns where the path of a folder leads. It refuses one whose disk is missing, or that leads through a link
 // in the folder of a volume.
 func (m *Manager) follow(folder string) (string, error) {
@@ -26,7 +23,7 @@ func (m *Manager) follow(folder string) (string, error) {
 	}
 	return paths.Follow(m.absolute(folder), func(link string) error {
 		if slices.ContainsFunc(m.trees(), func(t tree) bool { return t.has(link) }) {
-			return fmt.Errorf("%s %w", link, errPlanted)
+			return fmt.Errorf("%s %w", link, paths.ErrPlanted)
 		}
 		return nil
 	})
@@ -51,7 +48,7 @@ func (m *Manager) Exposed(path string) (string, error) {
 	for _, t := range trees {
 		i := slices.IndexFunc(links, t.has)
 		if i >= 0 && (t.isPartial || !paths.Within(target, t.path)) {
-			return "", fmt.Errorf("%s %w", links[i], errPlanted)
+			return "", fmt.Errorf("%s %w", links[i], paths.ErrPlanted)
 		}
 		if i >= 0 || t.has(target) {
 			exposed = target

@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 
+	"golang.org/x/sys/unix"
+
 	"skiff/internal/files/atomicfile"
 	"skiff/internal/protocol/volumeapi"
 )
@@ -65,7 +67,7 @@ func (m *Manager) checkDeletable(p place, onlyEmpty bool) error {
 }
 
 func isEmpty(path string) (bool, error) {
-	dir, err := os.Open(path)
+	dir, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return false, err
 	}

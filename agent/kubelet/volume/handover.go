@@ -74,7 +74,11 @@ func (m *Manager) handOver(ctx context.Context, s *Source, v drivenVolume) error
 		case m.isMountedElsewhere(s, mark):
 			m.warnOfOtherGroup(s, v.Path, *group)
 		case !v.ReadOnly:
-			if err := m.changeGroup(ctx, s, v.Path, *group); err != nil {
+			now, err := m.guardAgain(v.Volume)
+			if err == nil {
+				err = withDir(now, func(dir string) error { return m.changeGroup(ctx, s, dir, *group) })
+			}
+			if err != nil {
 				return err
 			}
 		}

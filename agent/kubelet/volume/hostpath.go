@@ -5,10 +5,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
 	"skiff/agent/kubelet/container"
+	"skiff/internal/files/paths"
 	"skiff/internal/host/mounts"
 )
 
@@ -69,11 +69,7 @@ func expect(ok bool, format, path string) error {
 
 func makeDir(path string, noLinks bool) error {
 	if noLinks {
-		fd, err := openWithoutLinks(path)
-		if err != nil {
-			return err
-		}
-		return unix.Close(fd)
+		return paths.MkdirAll(path)
 	}
 	if err := os.MkdirAll(path, 0o755); err != nil {
 		return err
@@ -86,12 +82,12 @@ func makeFile(path string, noLinks bool) error {
 		return err
 	}
 	if noLinks {
-		dir, err := openWithoutLinks(filepath.Dir(path))
+		dir, err := paths.Hold(filepath.Dir(path))
 		if err != nil {
 			return err
 		}
-		defer unix.Close(dir)
-		path = fmt.Sprintf("/proc/self/fd/%d/%s", dir, filepath.Base(path))
+		defer dir.Close()
+		path = filepath.Join(dir.Path(), filepath.Base(path))
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDONLY, 0o644)
 	if info, statErr := os.Stat(path); err != nil && statErr == nil && info.Mode().IsRegular() {

@@ -78,25 +78,28 @@ func (d localDriver) SetUp(ctx context.Context, s *Source) (container.Volume, er
 	case s.IsBlock() && !isBlockDevice(info):
 		return container.Volume{}, fmt.Errorf("path %q is not a block device", path)
 	case !s.IsBlock() && isBlockDevice(info):
+		if err := checkDevice(v); err != nil {
+			return container.Volume{}, err
+		}
 		return d.mount(ctx, s)
 	case !s.IsBlock() && !info.IsDir():
 		return container.Volume{}, fmt.Errorf("path %q is neither a directory nor a block device", path)
 	case !s.IsBlock():
-		return v, d.show(s)
+		return v, withDir(v, func(dir string) error { return d.show(s, dir) })
 	}
 	return v, nil
 }
 
 // show mounts a directory where upstream has it, and where backup tools look for it. It is read-only there, so that
 // deleting the data directory does not reach volumes on other disks, unless Velero is about to restore it.
-func (d localDriver) show(s *Source) error {
+func (d localDriver) show(s *Source, dir string) error {
 	if mounted, err := d.mounter.MountsBelow(s.Dir); err != nil || len(mounted) > 0 {
 		return err
 	}
 	if err := os.MkdirAll(s.Dir, 0o750); err != nil {
 		return err
 	}
-	if err := d.mounter.Mount(s.Volume.Spec.Local.Path, s.Dir, "", unix.MS_BIND, ""); err != nil {
+	if err := d.mounter.Mount(dir, s.Dir, "", unix.MS_BIND, ""); err != nil {
 		return err
 	}
 	// Otherwise, mounts in the volume would appear here, and be unmounted with the pod.
@@ -139,7 +142,7 @@ func (g guard) locate(s *Source, path string) (v container.Volume, err error) {
 		v, err = g(path)
 	}
 	if s.IsBlock() {
-		v = container.Volume{Device: v.Path}
+		v, err = container.Volume{Device: v.Path, IsOfNode: v.IsOfNode}, cmp.Or(err, checkDevice(v))
 	}
 	v.ReadOnly = s.ReadOnly
 	return v, err

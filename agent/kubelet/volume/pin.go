@@ -8,9 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 
-	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -23,8 +21,6 @@ import (
 // directory must not reach, so they are only mounted here while a container starts.
 const pinsDir = "volume-pins"
 
-var errLink = errors.New("is a symbolic link that a container may have made: if it is yours, mount its target instead")
-
 // guard returns the volume for a path of the node. It has NoLinks if other containers can change where that leads.
 func (m *Manager) guard(path string) (container.Volume, error) {
 	if m.cfg.Exposed == nil {
@@ -34,13 +30,47 @@ func (m *Manager) guard(path string) (container.Volume, error) {
 	return container.Volume{Path: cmp.Or(target, path), NoLinks: target != "", IsOfNode: true}, err
 }
 
+// guardAgain guards a volume that was set up earlier. Its path may have become part of a tree since.
+func (m *Manager) guardAgain(v container.Volume) (container.Volume, error) {
+	if !v.IsOfNode {
+		return v, nil
+	}
+	now, err := m.guard(cmp.Or(v.Device, v.Path))
+	if v.Device != "" {
+		return v, cmp.Or(err, checkDevice(now))
+	}
+	v.Path, v.NoLinks = now.Path, v.NoLinks || now.NoLinks
+	return v, err
+}
+
+// checkDevice refuses the path of a disk if containers can put a device node there, for any disk of the box.
+func checkDevice(v container.Volume) error {
+	if v.NoLinks && !paths.Within(v.Path, "/dev") {
+		return fmt.Errorf("the device %s is in a directory that containers write to: name it by its path in /dev", v.Path)
+	}
+	return nil
+}
+
+// withDir calls use with a path of the volume's directory that no container can redirect meanwhile.
+func withDir(v container.Volume, use func(dir string) error) error {
+	if !v.NoLinks {
+		return use(v.Path)
+	}
+	held, err := paths.Hold(v.Path)
+	if err != nil {
+		return err
+	}
+	defer held.Close()
+	return use(held.Dir())
+}
+
 // toPin returns the path that SubPath must open without following links, "" if sub is an ordinary subPath.
 func (m *Manager) toPin(v container.Volume, sub string) (string, error) {
 	at := container.Volume{Path: filepath.Join(v.Path, sub), NoLinks: v.NoLinks}
 	if v.IsOfNode {
 		var err error // would reveal the node's files to the pod
 		if at, err = m.guard(at.Path); err != nil || at.NoLinks && !paths.Within(at.Path, paths.Resolve(v.Path)) {
-			return "", fmt.Errorf("a part of subPath %s %w", sub, errLink)
+			return "", fmt.Errorf("a part of subPath %s %w", sub, paths.ErrPlanted)
 		}
 	}
 	if !at.NoLinks && !v.NoLinks {
@@ -67,15 +97,15 @@ func checkCreatable(v container.Volume, path string) error {
 
 // pin is SubPath for a volume with NoLinks.
 func (m *Manager) pin(pod *corev1.Pod, name, containerName string, index int, path string) (string, error) {
-	fd := -1
+	var held paths.Held
 	err := orAsUser(userOf(pod, containerName), func() (err error) {
-		fd, err = openWithoutLinks(path)
+		held, err = paths.HoldOrCreate(path) // as in Docker
 		return err
 	})
 	target := filepath.Join(m.dir(pod.UID), pinsDir, containerName, strconv.Itoa(index))
 	if err == nil {
-		defer unix.Close(fd)
-		err = m.bindFor(pod, name, fd, target)
+		defer held.Close()
+		err = m.bindFor(pod, name, int(held), target)
 	}
 	if err != nil {
 		return "", fmt.Errorf("cannot mount volume %q in container %q: %w", name, containerName, err)
@@ -95,41 +125,4 @@ func (m *Manager) Unpin(ctx context.Context, pod types.UID, containerName string
 		err = cmp.Or(err, os.Remove(filepath.Join(dir, p.Name())))
 	}
 	return err
-}
-
-// openWithoutLinks opens an absolute, clean path with O_PATH. What is missing becomes a directory, as in Docker.
-func openWithoutLinks(path string) (int, error) {
-	fd, at := unix.AT_FDCWD, ""
-	for name := range strings.SplitSeq(path, "/") {
-		name = cmp.Or(name, "/")
-		next, err := openEntry(fd, name)
-		unix.Close(fd)
-		if fd, at = next, filepath.Join(at, name); errors.Is(err, errLink) {
-			return -1, fmt.Errorf("%s %w", at, err)
-		} else if err != nil {
-			return -1, &os.PathError{Op: "open", Path: at, Err: err}
-		}
-	}
-	return fd, nil
-}
-
-func openEntry(dir int, name string) (int, error) {
-	const flags = unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC
-	fd, err := unix.Openat(dir, name, flags|unix.O_DIRECTORY, 0) // which triggers an automount
-	if errors.Is(err, unix.ENOENT) {
-		if err := unix.Mkdirat(dir, name, 0o755); err != nil && !errors.Is(err, unix.EEXIST) {
-			return -1, err
-		}
-	} else if !errors.Is(err, unix.ENOTDIR) {
-		return fd, err
-	}
-	if fd, err = unix.Openat(dir, name, flags, 0); err != nil {
-		return -1, err
-	}
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT == unix.S_IFLNK {
-		unix.Close(fd)
-		return -1, cmp.Or(err, errLink)
-	}
-	return fd, nil
 }

@@ -222,10 +222,12 @@ func (m *Manager) Volume(pod *corev1.Pod, name string) (container.Volume, error)
 			return container.Volume{Image: &runtimeapi.ImageSpec{Image: v.Image.Reference, UserSpecifiedImage: v.Image.Reference}, ReadOnly: true}, nil
 		}
 		if volume, ok := m.driven.get(pod.UID, name); ok {
-			if m.cfg.Use == nil {
-				return volume.Volume, nil
+			if m.cfg.Use != nil {
+				if err := m.cfg.Use(pod.UID, volume.Path); err != nil {
+					return volume.Volume, err
+				}
 			}
-			return volume.Volume, m.cfg.Use(pod.UID, volume.Path)
+			return m.guardAgain(volume.Volume)
 		}
 	}
 	return container.Volume{}, fmt.Errorf("pod has no volume %q", name)

@@ -1,4 +1,4 @@
-// Package paths compares paths, and follows their symbolic links.
+// Package paths compares paths, follows their symbolic links, and opens them without following any.
 //
 //	inside := paths.Within(paths.Resolve(path), paths.Resolve(dir))
 package paths
