@@ -148,6 +148,7 @@ func (cp *controlPlane) resources(rights *authz.Authorizer) []*registry.Resource
 		Certificates:   certificates.Deps{Authorizer: rights},
 		Resource:       resource.Deps{Authorizer: rights, Objects: cp.objects},
 		RuntimeConfig:  cfg.API.RuntimeConfig,
+		AfterPowerCut:  cp.state.Store.AfterPowerCut(),
 		Authentication: authentication.Deps{Tokens: cp.users, Audiences: cp.guard.Issuer.Audiences()},
 		Authorization:  authorization.Deps{Authorizer: rights, Rules: rights, Reviewed: cp.audit.NodeRequest},
 		Policies:       admissionregistration.Deps{Authorizer: rights, Resource: cp.policyParams.Resource, Objects: cp.objects},

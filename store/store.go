@@ -17,6 +17,7 @@ package store
 import (
 	"context"
 	"sync"
+	"time"
 )
 
 // Item is a key at some revision.
@@ -96,7 +97,16 @@ type Op struct {
 	// lease renewals, events, node heartbeats. It does not need an fsync. A later non-volatile
 	// change makes all earlier changes durable.
 	Volatile bool
+	// Patient marks a volatile change that may wait for up to Patience, if it has to be synced all the same. It then
+	// shares that sync with others. It only counts in the first operation of a transaction.
+	Patient bool
 }
+
+// MaxVolatileAge is how old a volatile change can be that a power cut undoes.
+const MaxVolatileAge = 6 * time.Minute
+
+// Patience is the longest wait of an Op that is Patient.
+const Patience = time.Second
 
 // Event is one change, as a watcher sees it. Watchers share events, so they must not be modified.
 type Event struct {

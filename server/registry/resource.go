@@ -73,6 +73,8 @@ type Resource struct {
 	// Volatile reports whether a power failure may lose the write that replaces old by obj; see
 	// store.Op. old is nil on create.
 	Volatile func(obj, old Object) bool
+	// Patient reports whether a volatile update to obj may wait; see store.Op. It may be nil.
+	Patient func(obj Object) bool
 	// TTL is how long an object is kept after the time that LastUsed returns, or after its
 	// creation if LastUsed is nil. Zero means forever.
 	TTL      time.Duration

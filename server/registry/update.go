@@ -229,6 +229,7 @@ func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, o
 		return s.writeResult(obj, nil, item.Revision), nil
 	}
 	op := store.Op{Key: key, Value: value, Expect: item.Revision, Volatile: s.volatile(obj, old)}
+	op.Patient = op.Volatile && s.res.Patient != nil && s.res.Patient(obj)
 	revision, err := s.commitThrough(ctx, h, op, obj, old)
 	if err != nil {
 		return WriteResult{}, err

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
+	"skiff/runtime/instance"
 	"skiff/server/backup"
 	"skiff/server/cluster/join"
 	"skiff/server/cluster/membership"
@@ -35,6 +37,7 @@ type Datastore interface {
 	Reachable() []string
 	ServerAt(address string) string
 	AddressChanged()
+	AfterPowerCut() time.Time
 	Close() error
 }
 
@@ -73,7 +76,7 @@ func (c startup) openDatastore(ctx context.Context, network *peertls.Network, ad
 		}))
 	}
 	return orNil(cluster.Open(cluster.Config{
-		Dir: dir, NodeID: c.NodeName, Logger: slog.Default(),
+		Dir: dir, NodeID: c.NodeName, Logger: slog.Default(), Buffer: filepath.Join(instance.Of(c.DataDir).RunDir(), "raft-buffer"),
 		Network: network, Cluster: joined.Store, Seeds: joined.Servers, Changed: addrs.Notify,
 		Witness: c.Witness,
 	}))

@@ -22,6 +22,9 @@ type Config struct {
 	// if the host name has changed.
 	NodeID string
 	Logger *slog.Logger
+	// Buffer is the path of a file on a tmpfs, in which a single server collects the renewals of leases before it
+	// writes them to the disk; "" for none. Tools that open the Files of a killed server do not see these.
+	Buffer string
 
 	// Network connects the servers. Without one, the store stays a single server.
 	Network rpc.Network
@@ -56,7 +59,7 @@ type Config struct {
 }
 
 const (
-	defaultSnapshotEntries = 8192
+	defaultSnapshotEntries = 32768
 	defaultTrailingLogs    = 512
 	snapshotBytes          = 16 << 20
 	// maxTxnBytes limits the keys and values of one transaction.

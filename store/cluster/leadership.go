@@ -355,10 +355,20 @@ func (s *Store) advanceRevision() bool {
 			s.log.Error("cannot move the revision past lost changes", "err", err)
 			return false
 		}
+		s.powerCut.Store(new(time.Now()))
 	}
 	if err := s.fsm.MarkAdvanced(); err != nil {
 		// The revision is advanced again at the next start, which is harmless.
 		s.log.Error("cannot save that the revision has moved past lost changes", "err", err)
 	}
 	return true
+}
+
+// AfterPowerCut returns when this store has begun to work again, if a power cut may have undone volatile changes before
+// that. Otherwise it returns the zero time.
+func (s *Store) AfterPowerCut() time.Time {
+	if at := s.powerCut.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
 }

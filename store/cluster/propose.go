@@ -7,9 +7,11 @@ import (
 	"runtime"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
+	"skiff/internal/chans"
 	"skiff/store"
 	"skiff/store/fsm"
 	"skiff/store/mvcc"
@@ -42,6 +44,8 @@ type proposal struct {
 	// single is true if the leader's disk is full. The proposal then gets its own entry, and reserve says whether it
 	// comes from a context of store.WithReserve.
 	single, reserve bool
+	// patient is true until the proposal has waited for others, see store.Op.
+	patient bool
 	// fence is the fence from store.WithFence, nil if there is none.
 	fence func() bool
 	state atomic.Int32
@@ -50,12 +54,12 @@ type proposal struct {
 }
 
 type proposalQueue struct {
-	proposals chan *proposal
-	closed    chan struct{}
+	proposals, patient chan *proposal
+	closed             chan struct{}
 }
 
 func (p *proposalQueue) init() {
-	p.proposals = make(chan *proposal, queueLength)
+	p.proposals, p.patient = make(chan *proposal, queueLength), make(chan *proposal, queueLength)
 	p.closed = make(chan struct{})
 }
 
@@ -71,6 +75,7 @@ func (s *Store) Txn(ctx context.Context, ops ...store.Op) ([]int64, error) {
 		return nil, err
 	}
 	p := &proposal{ops: ops, fence: store.FenceFromContext(ctx), result: make(chan fsm.Result, 1)}
+	p.patient = ops[0].Patient && !s.isSingleServer()
 	for i := range ops {
 		p.size += fsm.SizeOf(&ops[i])
 	}
@@ -120,8 +125,12 @@ func (s *Store) submit(ctx context.Context, p *proposal) fsm.Result {
 
 // enqueue puts p into the queue and waits for its result.
 func (s *Store) enqueue(ctx context.Context, p *proposal) fsm.Result {
+	queue := s.queue.proposals
+	if p.patient {
+		queue, p.patient = s.queue.patient, false
+	}
 	select {
-	case s.queue.proposals <- p:
+	case queue <- p:
 	case <-ctx.Done():
 		return fsm.Result{Err: ctx.Err()}
 	case <-s.queue.closed:
@@ -143,23 +152,20 @@ func (s *Store) enqueue(ctx context.Context, p *proposal) fsm.Result {
 	}
 }
 
-// propose takes transactions from the queue and has them committed, until ctx
-// ends.
-func (s *Store) propose(ctx context.Context) {
+// propose takes transactions from a queue and has them committed, until ctx ends. gather waits for further ones.
+func (s *Store) propose(ctx context.Context, queue <-chan *proposal, gather func()) {
 	var next *proposal // the one that did not fit into the last entry
 	for {
 		if next == nil {
 			select {
-			case next = <-s.queue.proposals:
+			case next = <-queue:
 			case <-ctx.Done():
 				return
 			}
+			gather()
 		}
-		// Clients that were answered together send their next requests in short succession.
-		// Yielding lets these share an entry, instead of the first one getting its own.
-		runtime.Gosched()
 		var batch []*proposal
-		batch, next = s.collect(next)
+		batch, next = collect(next, queue)
 		if len(batch) > 0 {
 			s.commit(ctx, batch)
 		}
@@ -170,9 +176,26 @@ func (s *Store) propose(ctx context.Context) {
 	}
 }
 
+// startProposers starts the goroutines that empty the queues.
+func (s *Store) startProposers(ctx context.Context) {
+	for range proposers {
+		// Clients that were answered together send their next requests in short succession.
+		// Yielding lets these share an entry, instead of the first one getting its own.
+		s.done.Go(func() { s.propose(ctx, s.queue.proposals, runtime.Gosched) })
+	}
+	s.done.Go(func() {
+		s.propose(ctx, s.queue.patient, func() {
+			if len(s.queue.patient) < maxTxns {
+				// All servers choose the same moment, if their clocks agree.
+				chans.Sleep(ctx, store.Patience-time.Duration(time.Now().UnixNano())%store.Patience)
+			}
+		})
+	})
+}
+
 // collect returns first and the queued proposals that can share its entry. next is a proposal that
 // has left the queue but cannot.
-func (s *Store) collect(first *proposal) (batch []*proposal, next *proposal) {
+func collect(first *proposal, queue <-chan *proposal) (batch []*proposal, next *proposal) {
 	size := 0
 	for p := first; ; {
 		if p.take() {
@@ -186,7 +209,7 @@ func (s *Store) collect(first *proposal) (batch []*proposal, next *proposal) {
 			return batch, nil
 		}
 		select {
-		case p = <-s.queue.proposals:
+		case p = <-queue:
 		default:
 			return batch, nil
 		}

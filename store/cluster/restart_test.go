@@ -96,12 +96,15 @@ func TestUncleanBoot(t *testing.T) {
 		if s.Revision() < rev+1000 {
 			t.Errorf("revision %d has not moved far past %d", s.Revision(), rev)
 		}
+		if s.AfterPowerCut().IsZero() {
+			t.Error("the store does not report the power cut")
+		}
 		if _, err := s.Watch("pods/", rev); !errors.Is(err, store.ErrCompacted) {
 			t.Errorf("watch from before the power cut: %v, want %v", err, store.ErrCompacted)
 		}
 		moved := put(t, s, "pods/a/x", "new", false)
 		s = reopen(t, s, cfg)
-		if s.Revision() != moved {
+		if s.Revision() != moved || !s.AfterPowerCut().IsZero() {
 			t.Errorf("revision moved again, from %d to %d", moved, s.Revision())
 		}
 	}

@@ -62,6 +62,8 @@ type Store struct {
 	reserve reserve
 	// removed is set once this server is known to have been removed from the cluster.
 	removed atomic.Bool
+	// powerCut is the result of AfterPowerCut, nil for none.
+	powerCut atomic.Pointer[time.Time]
 
 	// stop ends lifetime, whose channel is closing.
 	lifetime context.Context
@@ -142,6 +144,8 @@ func (s *Store) open() (err error) {
 		Spares:      spareJournals,
 		OpenFile:    s.cfg.OpenJournal,
 		Volatile:    fsm.Volatile,
+		Renewal:     fsm.Renewal,
+		Buffer:      s.cfg.Buffer,
 		Synced:      func(took time.Duration) { s.metrics.synced(took); s.diskLatency.add(took) },
 	})
 	if err != nil {
@@ -272,10 +276,14 @@ func (s *Store) openState(newest raft.SnapshotMeta) error {
 		return err
 	}
 	last = max(last, newest.Index)
+	boot := s.cfg.BootID
+	if boot != "" {
+		boot += s.raftLog.BufferID() // to lose the buffer is like a power cut
+	}
 	s.fsm, err = fsm.Open(fsm.Config{
 		Dir:            s.path("state"),
 		Cluster:        s.id.Cluster,
-		Boot:           s.cfg.BootID,
+		Boot:           boot,
 		Fresh:          last <= 1,
 		Logger:         s.log,
 		FlushEntries:   s.cfg.FlushEntries,
@@ -347,9 +355,7 @@ func (s *Store) run(ctx context.Context) {
 		s.done.Go(func() { s.detectLeaderLoss(ctx) })
 		s.done.Go(func() { s.broadcastCommits(ctx) })
 	}
-	for range proposers {
-		s.done.Go(func() { s.propose(ctx) })
-	}
+	s.startProposers(ctx)
 }
 
 // closeTimeout is how long Close waits for other servers to acknowledge entries.

@@ -122,6 +122,9 @@ func (s *Store) Close() error {
 // Cluster returns the cluster's identity, a random string that all of its stores share.
 func (s *Store) Cluster() string { return s.id.Cluster }
 
+// AfterPowerCut returns the zero time, because etcd syncs all changes.
+func (s *Store) AfterPowerCut() time.Time { return time.Time{} }
+
 // Backup writes the state in the format of Config.Seed and cluster.Seed, and returns its revision.
 // Without etcd, that is the state that this server has last seen.
 func (s *Store) Backup(ctx context.Context, w io.Writer) (int64, error) {

@@ -47,6 +47,29 @@ func Volatile(data []byte) bool {
 	return len(data) > 2 && data[0] == commandVersion && data[2]&flagVolatile != 0
 }
 
+// Renewal reports whether the encoded command is volatile, and only replaces values that exist, as the renewals of
+// leases do. If it has a single operation, key is its key, a part of data.
+func Renewal(data []byte) (key []byte, is bool) {
+	if !Volatile(data) || data[1] != KindTxns {
+		return nil, false
+	}
+	d, ops := decoder{rest: data[3:]}, 0
+	for range d.count(1) {
+		for range d.count(3) {
+			flags := d.byte()
+			if key = d.bytes(); d.varint() <= 0 || flags&opDelete != 0 {
+				return nil, false
+			}
+			d.bytes()
+			ops++
+		}
+	}
+	if ops > 1 {
+		key = nil
+	}
+	return key, ops > 0 && d.err == nil
+}
+
 // Encode returns the encoding of c: version, kind, flags, and the revision as a varint for kinds
 // that have one. For transactions, the number of transactions follows, and for each the number of
 // its operations and the operations: flags, key (length, bytes), expected revision, value (length,

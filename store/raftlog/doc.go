@@ -5,7 +5,8 @@
 // Entries are written to a journal: a file of fixed size, allocated in advance and written
 // sequentially. Each batch of entries takes one fdatasync, or none if all of them are volatile.
 // When a journal is full, the next one is used. A journal whose entries are covered by a snapshot
-// is reused. So each entry is written once. See store/DESIGN.md for why this is safe.
+// is reused. So each entry is written once; renewals of leases only as differences, and many at a time.
+// See store/DESIGN.md for why this is safe.
 //
 //	DeleteRange ──► journal.1   journal.2   journal.0 ◄── append    journal.3 (spare)
 package raftlog

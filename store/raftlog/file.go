@@ -25,10 +25,36 @@ type File interface {
 	Close() error
 }
 
-// osFile syncs data and size, but not the timestamps.
-type osFile struct{ *os.File }
+// zeroAhead is how many bytes of a new file are initialized at a time.
+const zeroAhead = 128 << 10
 
-func (o osFile) Sync() error {
+// osFile syncs data and size, but not the timestamps.
+type osFile struct {
+	*os.File
+	// The file has size bytes. Those from initialized on have been allocated, but never written.
+	size, initialized int64
+	// end is that of the furthest write, and synced its value at the last sync.
+	end, synced int64
+}
+
+func (o *osFile) WriteAt(b []byte, offset int64) (int, error) {
+	o.end = max(o.end, offset+int64(len(b)))
+	return o.File.WriteAt(b, offset)
+}
+
+// initialize writes zeros ahead of the records, if syncs are frequent. To sync the first write to a block, the file
+// system has to commit its own journal, with all that other programs have changed. That takes twice the time, and many
+// times the bytes.
+func (o *osFile) initialize() {
+	if from := o.end; from > max(o.initialized, headerSize) && from < o.size && from-o.synced < zeroAhead/8 {
+		o.initialized = min(from+zeroAhead, o.size)
+		_, _ = o.File.WriteAt(make([]byte, o.initialized-from), from) // it only saves work
+	}
+	o.synced = o.end
+}
+
+func (o *osFile) Sync() error {
+	o.initialize()
 	for {
 		err := unix.Fdatasync(int(o.Fd()))
 		if err != nil && !errors.Is(err, unix.EINTR) {
@@ -55,7 +81,10 @@ func openFile(path string, size int64) (File, error) {
 		}
 		return nil, err
 	}
-	return osFile{f}, nil
+	o := &osFile{File: f}
+	o.size, _ = f.Seek(0, io.SeekEnd) // after an error, nothing is initialized
+	o.initialized, _ = f.Seek(0, unix.SEEK_HOLE)
+	return o, nil
 }
 
 // allocate makes the file at least as long as size, without holes. It reports whether the file was empty.

@@ -19,9 +19,11 @@ const (
 
 const (
 	journalMagic   = "SKFJ"
-	journalVersion = 3
-	// committedVersion is the first version whose records have a commit index.
+	journalVersion = 4
+	// committedVersion is the first version whose records have a commit index, and deltaVersion the first one whose
+	// records can be differences.
 	committedVersion = 3
+	deltaVersion     = 4
 )
 
 // recordPosition is the position of a record in the journal.
@@ -48,6 +50,10 @@ type journal struct {
 	chain      uint32
 	synced     int64 // everything before is durable
 	buf        []byte
+	// buffer has the last records, if it is not nil.
+	buffer *buffer
+	// bases has the index of the entry that the next renewal of a key is compared with.
+	bases map[string]uint64
 	// retired is set if the file must not be reused, see Log.StopRecycling.
 	retired bool
 }
@@ -83,13 +89,16 @@ func validHeader(h []byte) bool {
 
 func (j *journal) clear(generation uint64) {
 	j.generation = generation
-	j.first, j.records = 0, nil
+	j.first, j.records, j.bases = 0, nil, nil
 	j.end, j.synced = headerSize, headerSize
 	j.chain = uint32(generation) ^ uint32(generation>>32)
 }
 
 // reset durably removes all entries.
 func (j *journal) reset(generation uint64) error {
+	if err := j.drain(); err != nil {
+		return fmt.Errorf("reset the raft journal: %w", err)
+	}
 	h := append([]byte(journalMagic), 0, 0, 0, 0)
 	binary.LittleEndian.PutUint32(h[4:], journalVersion)
 	h = binary.LittleEndian.AppendUint64(h, generation)
@@ -197,13 +206,17 @@ type fullError struct {
 func (*fullError) Error() string { return "raft journal is full" }
 
 // append writes logs, whose indexes follow the last one. committed is the index of the last entry
-// before them that is known to be committed, 0 for none.
-func (j *journal) append(logs []*raft.Log, committed uint64) error {
+// before them that is known to be committed, 0 for none. If b is not nil, the records may go there.
+func (j *journal) append(logs []*raft.Log, committed uint64, b *buffer) error {
 	buf, places, chain := j.encode(logs, committed)
 	if j.end+int64(len(buf)) > j.size {
 		return &fullError{headerSize + int64(len(buf))}
 	}
-	if _, err := j.file.WriteAt(buf, j.end); err != nil {
+	if b != nil && b.add(buf) {
+		j.buffer = b
+	} else if err := j.drain(); err != nil {
+		return err
+	} else if _, err := j.file.WriteAt(buf, j.end); err != nil {
 		return err
 	}
 	if j.empty() {
@@ -219,6 +232,9 @@ func (j *journal) sync() error {
 	if j.synced == j.end {
 		return nil
 	}
+	if err := j.drain(); err != nil {
+		return err
+	}
 	if err := j.file.Sync(); err != nil {
 		return err
 	}
@@ -230,6 +246,9 @@ func (j *journal) sync() error {
 func (j *journal) truncate(index uint64) error {
 	if !j.has(index) {
 		return nil
+	}
+	if err := j.drain(); err != nil {
+		return fmt.Errorf("truncate the raft journal: %w", err)
 	}
 	at := index - j.first
 	p := j.records[at]
@@ -246,6 +265,17 @@ func (j *journal) truncate(index uint64) error {
 
 // get reads an entry, and returns the commit index that was known when the entry was written.
 func (j *journal) get(index uint64, log *raft.Log) (committed uint64, err error) {
+	if committed, err = j.read(index, log); err == nil && log.Type&isDelta != 0 {
+		err = j.expand(log)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("read entry %d of the raft journal: %w", index, err)
+	}
+	return committed, nil
+}
+
+// read is like get, but returns the entry as it is stored.
+func (j *journal) read(index uint64, log *raft.Log) (committed uint64, err error) {
 	at := index - j.first
 	end := j.end
 	if at+1 < uint64(len(j.records)) {
@@ -253,12 +283,12 @@ func (j *journal) get(index uint64, log *raft.Log) (committed uint64, err error)
 	}
 	p := j.records[at]
 	buf := make([]byte, end-p.offset)
-	if _, err := j.file.ReadAt(buf, p.offset); err != nil {
-		return 0, fmt.Errorf("read entry %d of the raft journal: %w", index, err)
+	if err := j.readAt(buf, p.offset); err != nil {
+		return 0, err
 	}
 	payload, _, ok := parseRecord(buf, p.chain)
 	if !ok {
-		return 0, fmt.Errorf("read entry %d of the raft journal: %w", index, errBadRecord)
+		return 0, errBadRecord
 	}
 	return decodePayload(payload, log)
 }

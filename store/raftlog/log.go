@@ -18,7 +18,7 @@ import (
 const (
 	// DefaultJournalSize is a compromise between disk space and the frequency of switching files.
 	DefaultJournalSize = 4 << 20
-	// MaxUnsynced limits the bytes of entries that a power cut can lose. Since a change has a
+	// MaxUnsynced limits the bytes of records that a power cut can lose. Since a change has a
 	// minimum size, it also limits their number.
 	MaxUnsynced = 256 << 10
 )
@@ -33,6 +33,11 @@ type Options struct {
 	Spares int
 	// Volatile reports whether a power cut may lose a command.
 	Volatile func(data []byte) bool
+	// Renewal reports whether a volatile command only replaces values by similar ones, and returns the key if it has a
+	// single one. Such commands are stored as differences, and wait in the Buffer.
+	Renewal func(data []byte) (key []byte, is bool)
+	// Buffer is the path of a file in memory, which outlives the process; "" for none. Its directory must exist.
+	Buffer string
 	// Synced is called with the duration of each fdatasync in the write path.
 	Synced func(time.Duration)
 	// OpenFile replaces the function that opens journals. The files that it creates must appear in
@@ -53,6 +58,9 @@ type Log struct {
 	journals []*journal
 	// spares are the next journals, in order.
 	spares []*journal
+	// buffer is nil if there is none. drainTimer is nil unless it has been written to lately.
+	buffer     *buffer
+	drainTimer *time.Timer
 	// generation is the latest generation of a journal.
 	generation uint64
 	// first and last are the bounds of the log, 0 if it is empty.
@@ -79,6 +87,11 @@ func Open(opts Options) (*Log, error) {
 func (l *Log) open() error {
 	if err := l.openJournals(); err != nil {
 		return err
+	}
+	if l.opts.Buffer != "" {
+		if err := l.openBuffer(); err != nil {
+			return err
+		}
 	}
 	if a := l.active(); !a.empty() {
 		l.first, l.last = l.journals[0].first, a.last()
@@ -181,7 +194,7 @@ func (l *Log) rotate(size int64) error {
 		}
 	}
 	l.spares = l.spares[1:]
-	next.buf, old.buf = old.buf, nil // only the active journal needs one
+	next.buf, old.buf, old.bases = old.buf, nil, nil // only the active journal needs these
 	if !old.empty() {
 		l.journals = append(l.journals, next)
 		return nil
@@ -291,12 +304,12 @@ func (l *Log) store(logs []*raft.Log) error {
 		}
 	}
 	committed := min(l.committed.Load(), logs[0].Index-1)
-	err := l.active().append(logs, committed)
+	err := l.append(logs, committed, durable)
 	if full, ok := errors.AsType[*fullError](err); ok {
 		if err := l.rotate(full.size); err != nil {
 			return err
 		}
-		err = l.active().append(logs, committed)
+		err = l.append(logs, committed, durable)
 	}
 	if err != nil {
 		return l.fail(err)
@@ -307,6 +320,32 @@ func (l *Log) store(logs []*raft.Log) error {
 		}
 	}
 	return nil
+}
+
+// append appends to the active journal.
+func (l *Log) append(logs []*raft.Log, committed uint64, durable bool) error {
+	a, stored, b := l.active(), slices.Clone(logs), l.buffer
+	for i, log := range logs {
+		key, renews := l.renewal(log)
+		if key != nil {
+			stored[i] = a.shorten(log, key)
+		}
+		// At a start, a journal without a record in its file counts as a spare one.
+		if !renews || durable || a.empty() {
+			b = nil
+		}
+	}
+	if b != nil {
+		l.drainLater()
+	}
+	return a.append(stored, committed, b)
+}
+
+func (l *Log) renewal(log *raft.Log) (key []byte, is bool) {
+	if log.Type != raft.LogCommand || l.opts.Renewal == nil {
+		return nil, false
+	}
+	return l.opts.Renewal(log.Data)
 }
 
 // mustSync reports whether logs must survive a power cut.
@@ -437,7 +476,9 @@ func (l *Log) Close() error {
 	if l.broken == nil {
 		err = l.active().sync()
 	}
-	l.closed = true
+	if l.closed = true; l.drainTimer != nil {
+		l.drainTimer.Stop()
+	}
 	return errors.Join(err, l.closeFiles())
 }
 
@@ -445,6 +486,9 @@ func (l *Log) closeFiles() error {
 	var errs []error
 	for _, j := range slices.Concat(l.journals, l.spares) {
 		errs = append(errs, j.file.Close())
+	}
+	if l.buffer != nil {
+		errs = append(errs, l.buffer.file.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -69,10 +69,18 @@ func newDisk(t *testing.T, size int64) *disk {
 	return &disk{t: t, dir: t.TempDir(), files: map[string]*memFile{}, size: size}
 }
 
+func (d *disk) buffer() string { return filepath.Join(d.dir, "buffer") }
+
 func (d *disk) open() *Log {
 	d.t.Helper()
 	l, err := Open(Options{
-		Dir: d.dir, JournalSize: d.size,
+		Dir: d.dir, JournalSize: d.size, Buffer: d.buffer(),
+		Renewal: func(data []byte) ([]byte, bool) {
+			if !strings.HasPrefix(string(data), "vr") {
+				return nil, false
+			}
+			return data[:3], true
+		},
 		Volatile: func(data []byte) bool { return strings.HasPrefix(string(data), "v") },
 		OpenFile: func(path string, size int64) (File, error) {
 			name := filepath.Base(path)
@@ -186,7 +194,7 @@ func TestSyncs(t *testing.T) {
 // TestPowerCuts appends, deletes and reopens at random, with power cuts, and checks that the log
 // never loses durable entries.
 func TestPowerCuts(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(32) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			powerCuts(t, rand.New(rand.NewPCG(seed, 0)))
 		})
@@ -204,6 +212,9 @@ func powerCuts(t *testing.T, rnd *rand.Rand) {
 			for _, f := range d.files {
 				f.cut(rnd)
 			}
+			if err := os.Remove(d.buffer()); err != nil {
+				t.Fatal(err)
+			}
 			l = d.open()
 			got, _ := l.LastIndex()
 			if got < durable || got > last {
@@ -215,6 +226,9 @@ func powerCuts(t *testing.T, rnd *rand.Rand) {
 			last, durable = got, got
 		case 1: // crash of the process
 			l = d.open()
+			if got, _ := l.LastIndex(); got != last {
+				t.Fatalf("step %d: last entry is %d, written %d", step, got, last)
+			}
 		case 2: // compaction
 			if first, _ := l.FirstIndex(); last > first+5 {
 				for i := first; i <= first+3; i++ {
@@ -237,7 +251,7 @@ func powerCuts(t *testing.T, rnd *rand.Rand) {
 			}
 		default:
 			var logs []*raft.Log
-			kind := []string{"v", "d"}[rnd.IntN(2)]
+			kind := []string{"v", "d", "vr1", "vr2"}[rnd.IntN(4)]
 			for range 1 + rnd.IntN(4) {
 				last++
 				e := entry(last, fmt.Sprintf("%s%d.%d%s", kind, step, last, strings.Repeat(".", rnd.IntN(200))))

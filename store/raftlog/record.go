@@ -14,10 +14,12 @@ import (
 // from the journal's generation. So records from an earlier use of the file are never valid
 // successors. The payload is: index, term, time of the append in nanoseconds (uvarints), type (1),
 // length of the data (uvarint), data, extensions. If the type has the flag hasCommitted, it is
-// followed by the distance to the last entry that was known to be committed (uvarint).
+// followed by the distance to the last entry that was known to be committed (uvarint). If it has the flag
+// isDelta, the data is a difference, see delta.go.
 const (
 	recordHeader = 8
 	hasCommitted = 0x80
+	isDelta      = 0x40
 )
 
 var errBadRecord = errors.New("damaged record in the raft journal")

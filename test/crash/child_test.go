@@ -24,6 +24,8 @@ const (
 	envDir   = "SKIFF_CRASH_DIR"
 	envAfter = "SKIFF_CRASH_AFTER"
 	envBoot  = "SKIFF_CRASH_BOOT"
+	// envBuffer is the path of the log's buffer.
+	envBuffer = "SKIFF_CRASH_BUFFER"
 	// envQuiet makes the writers of durable changes stop after a few, so that volatile changes are
 	// not synced with them.
 	envQuiet = "SKIFF_CRASH_QUIET"
@@ -60,6 +62,7 @@ func child(dir string) error {
 	s, err := cluster.Open(cluster.Config{
 		Dir:    dir,
 		BootID: os.Getenv(envBoot),
+		Buffer: os.Getenv(envBuffer),
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		// These values are small, so that flushes, snapshots and reuse of journals happen
 		// constantly.
@@ -126,7 +129,8 @@ func write(ctx context.Context, s store.Store, out *reporter, w, n int) {
 	}
 	for ; ctx.Err() == nil && n < last; n++ {
 		key, value := keyOf(w, n), fmt.Sprintf("%d.%d", w, n)
-		revs, err := s.Txn(ctx, store.Op{Key: key, Value: []byte(value), Expect: store.AnyRevision, Volatile: volatile(w)})
+		old, _, _ := s.Get(ctx, key, store.ReadOptions{}) // after an error, the write fails too
+		revs, err := s.Txn(ctx, store.Op{Key: key, Value: []byte(value), Expect: old.Revision, Volatile: volatile(w)})
 		switch {
 		case err == nil:
 			out.line("ack %s %s %d", key, value, revs[0])

@@ -2,10 +2,12 @@ package crash
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"testing"
@@ -28,23 +30,36 @@ func rounds(t *testing.T, short int) int {
 
 // TestKill kills the store at random times. No acknowledged write is lost, not even volatile ones.
 func TestKill(t *testing.T) {
-	dir := t.TempDir()
+	dir, buffer := t.TempDir(), filepath.Join(t.TempDir(), "buffer")
 	m := newModel(t)
 	n := rounds(t, 6)
 	for i := range n {
-		live(t, m, life{dir: dir, kill: randomTime()})
+		live(t, m, life{dir: dir, buffer: buffer, quiet: i%2 == 0, kill: randomTime()})
 		if t.Failed() {
 			t.Fatalf("in run %d", i)
 		}
 	}
-	live(t, m, life{dir: dir, whole: true})
+	live(t, m, life{dir: dir, buffer: buffer, whole: true})
 	t.Logf("%d kills: %d writes acknowledged, %d events watched, watch resumed %d times, restarted from a list %d times",
 		n, m.acks, m.events, m.resumes, m.relists)
+}
+
+// TestLostBuffer removes the log's buffer after each kill, without a reboot. That must be no worse than a power cut.
+func TestLostBuffer(t *testing.T) {
+	dir, m := t.TempDir(), newModel(t)
+	for i := range rounds(t, 4) {
+		if live(t, m, life{dir: dir, lossy: i > 0, quiet: true, kill: randomTime()}); t.Failed() {
+			t.Fatalf("in run %d", i)
+		}
+	}
+	live(t, m, life{dir: dir, lossy: true, whole: true})
 }
 
 // life is one run of the store.
 type life struct {
 	dir, boot string
+	// buffer is the path of the log's buffer, "" for a new one.
+	buffer string
 	// lossy reports whether volatile changes may have been lost before.
 	lossy bool
 	kill  moment
@@ -74,6 +89,7 @@ func live(t *testing.T, m *model, l life) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), envDir+"="+l.dir, envBoot+"="+l.boot, fmt.Sprintf("%s=%d", envAfter, m.after))
+	cmd.Env = append(cmd.Env, envBuffer+"="+cmp.Or(l.buffer, filepath.Join(t.TempDir(), "buffer")))
 	if l.quiet {
 		cmd.Env = append(cmd.Env, envQuiet+"=1")
 	}

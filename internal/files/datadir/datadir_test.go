@@ -92,7 +92,7 @@ func TestMarker(t *testing.T) {
 	defer closed(t, d)
 	m := d.Marker()
 	b := filepath.Dir(dir)
-	if m.Node != "box" || m.Format != 2 || m.Skiff != version.Skiff || !slices.Equal(m.External, []string{filepath.Dir(b), b}) || m.Foreign != nil {
+	if m.Node != "box" || m.Format != 3 || m.Skiff != version.Skiff || !slices.Equal(m.External, []string{filepath.Dir(b), b}) || m.Foreign != nil {
 		t.Errorf("read back: %+v", m)
 	}
 	if after, err := os.Stat(filepath.Join(dir, "version")); err != nil || !os.SameFile(before, after) {
@@ -109,7 +109,7 @@ func TestVersions(t *testing.T) {
 	for name, tc := range map[string]struct {
 		marker, err string
 	}{
-		"newer format":       {`{"format":3,"skiff":"v9.0.0","kubernetes":"v1.37.2+skiff1"}`, "was last used by skiff v9.0.0"},
+		"newer format":       {`{"format":4,"skiff":"v9.0.0","kubernetes":"v1.37.2+skiff1"}`, "was last used by skiff v9.0.0"},
 		"newer Kubernetes":   {`{"format":1,"skiff":"v0.9.0","kubernetes":"v1.38.0+skiff1"}`, "(Kubernetes v1.38.0+skiff1, data format 1), newer than this"},
 		"older Kubernetes":   {`{"format":1,"skiff":"v0.0.9","kubernetes":"v1.36.9+skiff1"}`, ""},
 		"newer patch":        {`{"format":1,"skiff":"v0.1.9","kubernetes":"v1.37.9+skiff1"}`, ""},

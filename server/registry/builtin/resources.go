@@ -7,6 +7,8 @@
 package builtin
 
 import (
+	"time"
+
 	"skiff/server/registry"
 	"skiff/server/registry/admissionregistration"
 	"skiff/server/registry/apiextensions"
@@ -45,6 +47,8 @@ type Deps struct {
 	Metrics        metrics.Deps
 	Policies       admissionregistration.Deps
 	Resource       resource.Deps
+	// AfterPowerCut is as for coordination.Leases.
+	AfterPowerCut time.Time
 	// RuntimeConfig selects the beta versions.
 	RuntimeConfig RuntimeConfig
 }
@@ -95,7 +99,7 @@ func Resources(d Deps) []*registry.Resource {
 		admissionregistration.ValidatingWebhookConfigurations(),
 		apiextensions.CustomResourceDefinitions(),
 		scheduling.PriorityClasses(),
-		coordination.Leases(d.RuntimeConfig.LeaseCandidates()),
+		coordination.Leases(d.RuntimeConfig.LeaseCandidates(), d.AfterPowerCut),
 		node.RuntimeClasses(),
 		discovery.EndpointSlices(),
 		resource.DeviceClasses(),

@@ -4,6 +4,8 @@ package coordination
 
 import (
 	"context"
+	"fmt"
+	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -11,14 +13,15 @@ import (
 
 	"skiff/server/registry"
 	"skiff/server/registry/table"
+	"skiff/store"
 )
 
 // Group is the API group's name.
 const Group = coordinationv1.GroupName
 
 // Leases returns the resource leases. The fields of coordinated leader election are dropped unless
-// coordinated is set.
-func Leases(coordinated bool) *registry.Resource {
+// coordinated is set. afterPowerCut is when the store has come back from a power cut, zero if there was none.
+func Leases(coordinated bool, afterPowerCut time.Time) *registry.Resource {
 	r := &registry.Resource{
 		Group: Group, Plural: "leases", Singular: "lease", Kind: "Lease", Namespaced: true,
 		Versions: []registry.Version{{Name: "v1", New: registry.New[coordinationv1.Lease](), NewList: registry.New[coordinationv1.LeaseList]()}},
@@ -27,12 +30,13 @@ func Leases(coordinated bool) *registry.Resource {
 			Validate: registry.Validate(func(_ context.Context, l *coordinationv1.Lease) field.ErrorList {
 				return validateSpec(&l.Spec, field.NewPath("spec"))
 			}),
-			ValidateUpdate: registry.ValidateUpdate(func(_ context.Context, l, _ *coordinationv1.Lease) field.ErrorList {
-				return validateSpec(&l.Spec, field.NewPath("spec"))
+			ValidateUpdate: registry.ValidateUpdate(func(_ context.Context, l, old *coordinationv1.Lease) field.ErrorList {
+				return append(validateSpec(&l.Spec, field.NewPath("spec")), validateTakeover(&l.Spec, &old.Spec, afterPowerCut)...)
 			}),
 			CreateOnUpdate: true,
 		},
 		Volatile: renewal,
+		Patient:  lastsLong,
 		Columns: []table.Column{
 			table.Name(),
 			table.String("Holder", coordinationv1.LeaseSpec{}.SwaggerDoc()["holderIdentity"]),
@@ -58,6 +62,34 @@ func renewal(obj, old registry.Object) bool {
 	}
 	a, b := obj.(*coordinationv1.Lease), old.(*coordinationv1.Lease)
 	return ptr.Deref(a.Spec.HolderIdentity, "") == ptr.Deref(b.Spec.HolderIdentity, "") && a.DeletionTimestamp == nil
+}
+
+// lastsLong reports whether a lease has time for a renewal that waits. client-go's default is 15 s, of which the holder
+// may use 10 for a renewal.
+func lastsLong(obj registry.Object) bool {
+	return durationOf(&obj.(*coordinationv1.Lease).Spec) >= 15*store.Patience
+}
+
+func durationOf(spec *coordinationv1.LeaseSpec) time.Duration {
+	return time.Duration(ptr.Deref(spec.LeaseDurationSeconds, 0)) * time.Second
+}
+
+// validateTakeover keeps a lease with its holder while it may only look expired because a power cut has undone
+// renewals. client-go waits for that long by itself, but other clients trust the renewTime.
+func validateTakeover(spec, old *coordinationv1.LeaseSpec, afterPowerCut time.Time) field.ErrorList {
+	from, to := ptr.Deref(old.HolderIdentity, ""), ptr.Deref(spec.HolderIdentity, "")
+	if from == "" || to == "" || from == to || old.RenewTime == nil {
+		return nil
+	}
+	now, duration := time.Now(), durationOf(old)
+	expiry := old.RenewTime.Add(duration)
+	// The first renewal that is lost came before the expiry, and the last one before the power cut.
+	left := min(expiry.Add(store.MaxVolatileAge).Sub(now), afterPowerCut.Sub(now))
+	if now.Before(expiry) || left <= -duration {
+		return nil
+	}
+	return field.ErrorList{field.Forbidden(field.NewPath("spec", "holderIdentity"), fmt.Sprintf(
+		"%s may have renewed the lease just before the server lost power; try again in %s", from, (left+duration+time.Second-1).Truncate(time.Second)))}
 }
 
 // dropCoordinatedElection clears the fields of coordinated leader election, which is disabled,

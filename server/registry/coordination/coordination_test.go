@@ -1,0 +1,40 @@
+package coordination
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// TestTakeoverAfterPowerCut has a lease of a minute, held by a.
+func TestTakeoverAfterPowerCut(t *testing.T) {
+	const never = -1
+	for name, tc := range map[string]struct {
+		holder string
+		// These are ages.
+		renewal, restart time.Duration
+		refused          bool
+	}{
+		"renewals may be lost":         {"b", 5 * time.Minute, 59 * time.Second, true},
+		"even those have expired":      {"b", 5 * time.Minute, time.Minute, false},
+		"no power cut":                 {"b", 5 * time.Minute, never, false},
+		"expired long before":          {"b", 8 * time.Minute, time.Second, false},
+		"taken although it is current": {"b", 30 * time.Second, time.Second, false},
+		"renewed":                      {"a", 5 * time.Minute, time.Second, false},
+		"released":                     {"", 5 * time.Minute, time.Second, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			old := &coordinationv1.LeaseSpec{HolderIdentity: new("a"), LeaseDurationSeconds: new(int32(60)), RenewTime: &metav1.MicroTime{Time: time.Now().Add(-tc.renewal)}}
+			var restart time.Time
+			if tc.restart != never {
+				restart = time.Now().Add(-tc.restart)
+			}
+			if errs := validateTakeover(&coordinationv1.LeaseSpec{HolderIdentity: &tc.holder}, old, restart); (len(errs) > 0) != tc.refused {
+				t.Errorf("%s: got %v", name, errs)
+			}
+		})
+	}
+}
