@@ -13,6 +13,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"skiff/runtime/containerd/workingcopy"
 )
 
 // findDamage reads containerd's databases, and returns what is wrong with the content of one. containerd would panic. Other
@@ -32,14 +34,27 @@ func (l Layout) findDamage(snapshotter string) error {
 			}
 			continue
 		}
-		if err = readDatabase(path, false); err == nil && freelist {
-			err = readDatabase(path, true)
+		if err := damageOf(path, freelist); err != nil {
+			return err
 		}
-		if _, ofSystem := errors.AsType[syscall.Errno](err); err != nil && !ofSystem && !errors.Is(err, bolterrors.ErrTimeout) {
-			return fmt.Errorf("%s: %w", path, err)
+		if working := l.workingCopy(path); workingcopy.IsComplete(working) {
+			if err := damageOf(working, freelist); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+func damageOf(path string, freelist bool) error {
+	err := readDatabase(path, false)
+	if err == nil && freelist {
+		err = readDatabase(path, true)
+	}
+	if _, ofSystem := errors.AsType[syscall.Errno](err); err == nil || ofSystem || errors.Is(err, bolterrors.ErrTimeout) {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", path, err)
 }
 
 // readDatabase visits all keys. bbolt's own check panics in a goroutine of its own.

@@ -46,7 +46,6 @@ func daemonConfig(c *Config, snapshotter string, restrictOOM bool) *config.Confi
 			"io.containerd.cri.v1.images":            criImages(c, snapshotter),
 			"io.containerd.cri.v1.runtime":           criRuntime(c, restrictOOM),
 			transferURI(transferSkiff):               transferService(snapshotter),
-			"io.containerd.metadata.v1.bolt":         table{"content_sharing_policy": "shared"},
 			"io.containerd.service.v1.tasks-service": table{},
 		},
 	}

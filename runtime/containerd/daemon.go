@@ -34,6 +34,7 @@ type Daemon struct {
 	log         *slog.Logger
 	server      *server.Server
 	services    inMemoryServices
+	metadata    metadataDB
 	pause       pauseImport
 	network     podNetwork
 	events      *eventHub
@@ -151,7 +152,9 @@ func (d *Daemon) startServer(ctx context.Context) error {
 	if err := server.CreateTopLevelDirectories(conf); err != nil {
 		return err
 	}
-	registerOverlaySnapshotter()
+	registerMetadata(&d.metadata, d.cfg.Layout)
+	registerGCScheduler()
+	registerOverlaySnapshotter(d.cfg.Layout, d.metadata.save)
 	registerImageView()
 	registerDiffer(differWalking, nil)
 	registerDiffer(differPull, d.cfg.checkFree)

@@ -29,6 +29,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
@@ -135,6 +136,35 @@ func (l Layout) deletedBundles() ([]string, error) {
 func (l Layout) metadataDB() string {
 	return filepath.Join(l.Root, "io.containerd.metadata.v1.bolt", "meta.db")
 }
+
+// criContainerFilter selects the containers of CRI that are not sandboxes.
+const criContainerFilter = `labels."` + labels.CRIContainerdPrefix + `.kind"==container`
+
+// durableState returns a text that changes with each transaction of the main database, unless that only changes what
+// pods need: CRI's containers, sandboxes, leases and overlay snapshots. bbolt moves each bucket that it changes to
+// another page, unless that is small and has no buckets in it.
+func durableState(tx *bbolt.Tx) string {
+	var state []byte
+	// note records the buckets in b, except for the one that it returns, and those that it is told to ignore.
+	note := func(b *bbolt.Bucket, inner string, ignored ...string) *bbolt.Bucket {
+		if b == nil {
+			return nil
+		}
+		_ = b.ForEachBucket(func(name []byte) error {
+			if string(name) != inner && !slices.Contains(ignored, string(name)) {
+				state = fmt.Appendf(state, "%s@%d ", name, b.Bucket(name).Root())
+			}
+			return nil
+		})
+		return b.Bucket([]byte(inner))
+	}
+	ofCRI := note(tx.Bucket([]byte("v1")), namespace)
+	note(note(ofCRI, "snapshots", "containers", "sandboxes", "leases"), snapshotterOverlay)
+	return string(state)
+}
+
+// isOfCRI reports whether a key that a snapshotter gets is in CRI's namespace.
+func isOfCRI(key string) bool { return strings.HasPrefix(key, namespace+"/") }
 
 func (l Layout) snapshotsDB(snapshotter string) string {
 	return filepath.Join(l.Root, "io.containerd.snapshotter.v1."+snapshotter, "metadata.db")

@@ -3,17 +3,23 @@ package containerd
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	tasktypes "github.com/containerd/containerd/api/types/task"
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 )
@@ -112,6 +118,43 @@ var Assumptions = []struct {
 				err = fmt.Errorf("the sandbox does not name %s", files[0])
 			}
 			return err
+		},
+	},
+	{
+		"pods only change the buckets that durableState ignores, and images change others",
+		"core/metadata/buckets.go",
+		func(ctx context.Context, d *Daemon, p Pod) error {
+			ctx, c := namespaces.WithNamespace(ctx, namespace), d.services.client
+			state := func() string {
+				d.metadata.mu.Lock()
+				defer d.metadata.mu.Unlock()
+				return d.metadata.durable
+			}
+			before := state()
+			_, errLease := c.LeasesService().Create(ctx, leases.WithRandomID())
+			_, errContainer := c.ContainerService().Update(ctx, containers.Container{ID: p.Container, Labels: map[string]string{"a": "b"}}, "labels.a")
+			_, errSnapshot := c.SnapshotService(snapshotterOverlay).Update(ctx, snapshots.Info{Name: p.Container, Labels: map[string]string{"a": "b"}}, "labels.a")
+			ofPod := state()
+			_, errImage := c.ImageService().Update(ctx, images.Image{Name: p.Image, Labels: map[string]string{"a": "b"}}, "labels.a")
+			if err := errors.Join(errLease, errContainer, errSnapshot, errImage); err != nil || ofPod != before || state() == before {
+				return fmt.Errorf("the state was %q, then %q, then %q: %w", before, ofPod, state(), err)
+			}
+			return nil
+		},
+	},
+	{
+		"CRI labels its containers, and the keys of their snapshots begin with its namespace",
+		"internal/cri/labels/labels.go, core/metadata/snapshot.go: createKey",
+		func(ctx context.Context, d *Daemon, p Pod) error {
+			all, err := d.services.client.ContainerService().List(namespaces.WithNamespace(ctx, namespace), criContainerFilter)
+			if err != nil || len(all) != 2 {
+				return fmt.Errorf("found %d containers, want those of two pods: %w", len(all), err)
+			}
+			database, err := os.ReadFile(d.cfg.workingCopy(d.cfg.snapshotsDB(snapshotterOverlay)))
+			if key := regexp.MustCompile(`k8s\.io/\d+/` + p.Container).Find(database); !isOfCRI(string(key)) {
+				return fmt.Errorf("found the key %q: %w", key, err)
+			}
+			return nil
 		},
 	},
 	{

@@ -12,7 +12,7 @@ import (
 // TestCleanupOfNestedDirectories checks that the files of a container are removed even if it has
 // nested more directories than the process can open files.
 func TestCleanupOfNestedDirectories(t *testing.T) {
-	s, err := newOverlaySnapshotter(t.TempDir())
+	s, err := newOverlaySnapshotter(Layout{Root: t.TempDir(), State: t.TempDir()}, func() error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 // TestUsage compares the usage of a container's files with what containerd finds.
 func TestUsage(t *testing.T) {
-	s, err := newOverlaySnapshotter(t.TempDir())
+	s, err := newOverlaySnapshotter(Layout{Root: t.TempDir(), State: t.TempDir()}, func() error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}

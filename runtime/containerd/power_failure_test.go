@@ -63,6 +63,10 @@ func TestPowerFailure(t *testing.T) {
 	if err != nil || files < 20 {
 		t.Errorf("found %d files in layers: %v", files, err)
 	}
+	name, _ := filepath.Rel(before, filepath.Join(b.dataDir, "containerd", "io.containerd.metadata.v1.bolt", "meta.db"))
+	if database, err := os.ReadFile(filepath.Join(after, name)); !bytes.Contains(database, []byte("library/many:1")) {
+		t.Errorf("the database on the disk does not have the last image (%v)", err)
+	}
 }
 
 func mountDisk(t *testing.T, disk, dir string) {

@@ -68,6 +68,9 @@ func (r *runtimeService) RunPodSandbox(ctx context.Context, req *runtimeapi.RunP
 		_ = r.d.cfg.recordNetNS(s) // the next start tries again, and reports it
 	}
 	r.d.addResolver(context.WithoutCancel(ctx), resp.PodSandboxId, req.Config)
+	if r.d.HasOtherNetwork() { // its plugin may keep the address on disk, until the sandbox is stopped
+		_ = r.d.metadata.save() // CreateContainer tries again, and reports it
+	}
 	return resp, nil
 }
 
@@ -104,6 +107,9 @@ func (r *runtimeService) CreateContainer(ctx context.Context, req *runtimeapi.Cr
 	}
 	if err == nil {
 		err = errgrpc.ToGRPC(r.d.applyOptions(namespaces.WithNamespace(ctx, namespace), resp.ContainerId, req.Config))
+	}
+	if err == nil { // after a power cut, the kubelet has to know that the container has run
+		err = errgrpc.ToGRPC(r.d.metadata.save())
 	}
 	return resp, err
 }

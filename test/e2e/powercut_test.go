@@ -1,8 +1,13 @@
 package e2e
 
 import (
+	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/test/e2e/host"
 )
@@ -21,9 +26,21 @@ func TestPowerCut(t *testing.T) {
 	h.Kubectl("wait", "--for=condition=Ready", "pod/web", "pod/once", "--timeout=60s")
 	h.Kubectl("wait", "--for=condition=Complete", "job/done", "--timeout=60s")
 	h.Kubectl("exec", "web", "--", "sh", "-c", "echo kept >/data/file; sync")
+	h.Kubectl("run", "gone", "--image", host.BoxImage, "--restart=Never", "--", "true")
+	h.Kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/gone", "--timeout=60s")
+	h.Kubectl("delete", "pod", "gone")
+	lease := func(holder string) host.Result {
+		write(t, manifest, fmt.Sprintf(`{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: lock},
+			spec: {holderIdentity: %s, leaseDurationSeconds: 600, renewTime: %q}}`, holder, time.Now().Add(-601*time.Second).Format(metav1.RFC3339Micro)))
+		return h.Run("kubectl", "apply", "-f", manifest)
+	}
+	lease("first")
 
 	h.PowerCut()
 	h.Start()
+	if r := lease("second"); !strings.Contains(r.Stderr, "first may have renewed the lease just before the server lost power") {
+		t.Errorf("taking a lease whose renewal may be lost: %+v", r)
+	}
 	h.Kubectl("wait", "--for=jsonpath={.status.containerStatuses[0].restartCount}=1", "pod/web", "--timeout=60s")
 	h.Kubectl("wait", "--for=condition=Ready", "pod/web", "--timeout=60s")
 	if got := h.Kubectl("exec", "web", "--", "cat", "/data/file"); got != "kept\n" {
@@ -35,6 +52,14 @@ func TestPowerCut(t *testing.T) {
 		t.Errorf("the number of succeeded and failed pods of a finished job is now %q", got)
 	}
 	h.Kubectl("delete", "pod", "web", "once", "--timeout=60s")
+	h.Kubectl("delete", "job", "done", "--cascade=foreground", "--timeout=60s")
+	eventually(t, "no writable layers, not even those that the power cut has left", func() error {
+		// The images have a layer each.
+		if layers, _ := filepath.Glob(h.DataDir + "/containerd/*.overlayfs/snapshots/*"); len(layers) != 2 {
+			return fmt.Errorf("there are %q", layers)
+		}
+		return nil
+	})
 }
 
 const powerCutPods = `

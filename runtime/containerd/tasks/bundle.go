@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/core/runtime"
@@ -86,14 +88,35 @@ func (b bundle) readRecord() (rec record, err error) {
 	return rec, err
 }
 
-func (b bundle) mountRootfs(mounts []mount.Mount) error {
+// mountRootfs mounts the root file system. volatile means that nobody needs its files after a reboot.
+func (b bundle) mountRootfs(mounts []mount.Mount, volatile bool) error {
 	if err := os.Mkdir(b.path(rootfsDir), 0o711); err != nil {
 		return err
+	}
+	if volatile && len(mounts) == 1 && mountVolatile(mounts[0], b.path(rootfsDir)) {
+		return nil
 	}
 	if err := mount.All(mounts, b.path(rootfsDir)); err != nil {
 		return fmt.Errorf("mount the root file system: %w", err)
 	}
 	return nil
+}
+
+// mountVolatile mounts an overlay that is never synced, and reports whether that has worked, as it does since Linux
+// 5.10. To unmount any other overlay syncs the whole file system below it, with all that other pods have written.
+func mountVolatile(m mount.Mount, target string) bool {
+	for _, option := range m.Options {
+		if work, ok := strings.CutPrefix(option, "workdir="); ok && m.Type == "overlay" {
+			// If a start was interrupted, the mark of its mount would prevent any other.
+			mark := filepath.Join(work, "work", "incompat")
+			m.Options = append(slices.Clip(m.Options), "volatile")
+			if os.RemoveAll(mark) == nil && m.Mount(target) == nil {
+				return true
+			}
+			_ = os.RemoveAll(mark) // the next mount reports it
+		}
+	}
+	return false
 }
 
 // remove unmounts what is in the bundle, and deletes it. It never deletes through a mount.

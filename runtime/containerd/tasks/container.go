@@ -74,7 +74,7 @@ func (r *Runtime) createContainer(ctx context.Context, b bundle, spec *specs.Spe
 		return nil, fmt.Errorf("task %s: %w", b.id, errdefs.ErrAlreadyExists)
 	}
 	if err == nil {
-		err = b.mountRootfs(opts.Rootfs)
+		err = b.mountRootfs(opts.Rootfs, spec.Annotations[sandboxIDAnnotation] != "") // CRI starts a container only once
 	}
 	if err == nil {
 		if r.cfg.SystemRunc {

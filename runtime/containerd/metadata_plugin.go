@@ -1,0 +1,117 @@
+package containerd
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/events"
+	"github.com/containerd/containerd/v2/core/metadata"
+	"github.com/containerd/containerd/v2/core/snapshots"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
+	"github.com/containerd/containerd/v2/plugins"
+	"github.com/containerd/plugin"
+	"github.com/containerd/plugin/registry"
+	"go.etcd.io/bbolt"
+
+	"skiff/runtime/containerd/workingcopy"
+)
+
+// metadataDB is containerd's main database, as a working copy. A pod takes fifteen transactions to start, of which the
+// disk only needs the result: CreateContainer saves them. Other changes, such as those of images, are saved before
+// their transaction returns.
+type metadataDB struct {
+	*bbolt.DB
+	copy *workingcopy.Copy
+
+	// mu is held during a transaction that writes.
+	mu sync.Mutex
+	// durable is the last result of durableState. unsaved is true until a change of that has been saved.
+	durable string
+	unsaved bool
+}
+
+// registerMetadata registers db in place of containerd's own plugin.
+func registerMetadata(db *metadataDB, l Layout) {
+	registry.Register(&plugin.Registration{
+		Type: plugins.MetadataPlugin, ID: "bolt", Requires: []plugin.Type{plugins.ContentPlugin, plugins.EventPlugin, plugins.SnapshotPlugin},
+		InitFn: func(ic *plugin.InitContext) (any, error) {
+			blobs, errBlobs := ic.GetSingle(plugins.ContentPlugin)
+			publisher, errEvents := ic.GetSingle(plugins.EventPlugin)
+			found, errSnapshotters := ic.GetByType(plugins.SnapshotPlugin)
+			if err := errors.Join(errBlobs, errEvents, errSnapshotters, db.open(l)); err != nil {
+				return nil, err
+			}
+			snapshotters := map[string]snapshots.Snapshotter{}
+			for name, s := range found {
+				snapshotters[name] = s.(snapshots.Snapshotter)
+			}
+			m := metadata.NewDB(db, blobs.(content.Store), snapshotters, metadata.WithEventsPublisher(publisher.(events.Publisher)))
+			err := m.Init(ic.Context)
+			if err == nil && db.copy.Loaded {
+				err = l.forgetRemovedContainers(ic.Context, m)
+			}
+			return m, err
+		},
+	})
+}
+
+func (m *metadataDB) open(l Layout) (err error) {
+	options := &bbolt.Options{NoFreelistSync: true, NoStatistics: true} // as containerd's
+	path := l.workingCopy(l.metadataDB())
+	if m.copy, err = workingcopy.Open(l.metadataDB(), path, options); err != nil {
+		return err
+	}
+	if m.DB, err = bbolt.Open(path, 0o600, options); err != nil {
+		return errors.Join(err, m.copy.Close())
+	}
+	m.unsaved = !m.copy.Loaded // the last process may have been killed before it could save
+	return m.View(func(tx *bbolt.Tx) error { m.durable = durableState(tx); return nil })
+}
+
+// workingCopy returns the path of the working copy of a database.
+func (l Layout) workingCopy(database string) string {
+	return filepath.Join(l.State, "databases", filepath.Base(database))
+}
+
+// Update implements metadata.Transactor. If a change cannot be saved, this and all later transactions take effect but
+// return an error, until it can. So the garbage collector removes no files that the database on disk refers to.
+func (m *metadataDB) Update(change func(*bbolt.Tx) error) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	err := m.DB.Update(change)
+	if err == nil {
+		err = m.View(func(tx *bbolt.Tx) error {
+			now := durableState(tx)
+			m.durable, m.unsaved = now, m.unsaved || now != m.durable
+			return nil
+		})
+	}
+	if err == nil && m.unsaved {
+		err = m.save()
+		m.unsaved = err != nil
+	}
+	return err
+}
+
+func (m *metadataDB) save() error { return m.copy.Save(m.DB) }
+
+// Close saves and closes the database.
+func (m *metadataDB) Close() error { return errors.Join(m.save(), m.DB.Close(), m.copy.Close()) }
+
+// forgetRemovedContainers removes the containers whose removal a power cut has undone. Their directories are gone, and
+// CRI would neither load nor remove them.
+func (l Layout) forgetRemovedContainers(ctx context.Context, db *metadata.DB) error {
+	ctx, store := namespaces.WithNamespace(ctx, namespace), metadata.NewContainerStore(db)
+	all, err := store.List(ctx, criContainerFilter)
+	for _, c := range all {
+		if _, missing := os.Lstat(filepath.Join(l.criContainers(), c.ID)); errors.Is(missing, fs.ErrNotExist) {
+			err = errors.Join(err, store.Delete(ctx, c.ID))
+		}
+	}
+	return err
+}
