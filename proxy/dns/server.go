@@ -140,7 +140,8 @@ func (s *Server) listen(ctx context.Context, port uint16, handler dns.Handler) (
 		if err != nil {
 			return servers, fmt.Errorf("listen for DNS on %s/udp: %w", at, err)
 		}
-		servers = append(servers, &dns.Server{PacketConn: packets, Handler: handler, UDPSize: udpSize})
+		// When the timeout of a read ends, the library only starts the next one. By default, that is every two seconds.
+		servers = append(servers, &dns.Server{PacketConn: packets, Handler: handler, UDPSize: udpSize, ReadTimeout: time.Hour})
 		stream, err := lc.Listen(ctx, "tcp", at)
 		if err != nil {
 			return servers, fmt.Errorf("listen for DNS on %s/tcp: %w", at, err)

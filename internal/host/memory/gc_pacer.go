@@ -6,18 +6,24 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
 	// interval is the minimum time between collections, unless the heap doubles sooner.
 	interval = 10 * time.Second
+	// shortestSample is the least time over which the rate of allocations is taken. The moment between two collections
+	// says nothing, least of all if the pacer itself has asked for the second one.
+	shortestSample = time.Second
 	// afterBurst is when histories and caches have dropped most of what a burst has left in them.
 	afterBurst = 2*CalmTime + interval
 	// maxPercent is Go's default: the heap may double between collections.
 	maxPercent = 100
 	// minPercent limits the cost of collections if the heap is large.
 	minPercent = 20
+	// burstPercent is the room from which it is worth an extra collection to return it.
+	burstPercent = 50
 	// codeRoom is the memory that no heap can have, because the code needs it.
 	codeRoom = 32 << 20
 	// startRoom limits the room for growth during a process's first startAllocations bytes, which is
@@ -65,6 +71,8 @@ type gcPacer struct {
 	release func()
 	// ceiling is the size from which the heap gets the least room, so that garbage does not fill a small box. 0 means none.
 	ceiling uint64
+	// surplus is true if the heap has had more memory since the last release than an idle process needs.
+	surplus atomic.Bool
 
 	mu      sync.Mutex
 	percent int
@@ -91,7 +99,7 @@ func (g *gcPacer) collected() {
 // idle is called after an interval without a collection. After a burst, it returns unused memory to
 // the kernel, which would take the runtime itself minutes.
 func (g *gcPacer) idle() {
-	if g.adjust() > minPercent {
+	if g.adjust() > minPercent || !g.surplus.Swap(false) {
 		return
 	}
 	g.release()
@@ -99,7 +107,7 @@ func (g *gcPacer) idle() {
 	defer g.mu.Unlock()
 	if g.burst && g.percent == minPercent {
 		g.burst = false
-		time.AfterFunc(afterBurst, g.idle)
+		time.AfterFunc(afterBurst, func() { g.surplus.Store(true); g.idle() })
 	}
 }
 
@@ -107,7 +115,7 @@ func (g *gcPacer) adjust() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now, seen := time.Now(), g.read()
-	percent := percentFor(seen.allocated-g.seen.allocated, now.Sub(g.at), seen.base)
+	percent := percentFor(seen.allocated-g.seen.allocated, max(now.Sub(g.at), shortestSample), seen.base)
 	if seen.allocated < startAllocations {
 		percent = min(percent, percentOf(startRoom, seen.base))
 	}
@@ -117,6 +125,9 @@ func (g *gcPacer) adjust() int {
 	shrunk := seen.base < g.seen.base-g.seen.base/8
 	g.at, g.seen = now, seen
 	g.burst = g.burst || percent == maxPercent && seen.allocated >= 2*startAllocations
+	if percent >= burstPercent || shrunk {
+		g.surplus.Store(true)
+	}
 	if percent > minPercent || shrunk {
 		g.again.Reset(interval) // it may be long until the next collection
 	}
@@ -137,9 +148,6 @@ func (g *gcPacer) setPercent(percent int) {
 // percentFor returns the GOGC that leaves room for the allocations of an interval, if allocated
 // bytes were allocated during in.
 func percentFor(allocated uint64, in time.Duration, base uint64) int {
-	if in <= 0 {
-		return maxPercent
-	}
 	return percentOf(float64(allocated)*float64(interval)/float64(in), base)
 }
 

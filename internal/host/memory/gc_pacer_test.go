@@ -21,7 +21,6 @@ func TestPercentFor(t *testing.T) {
 		{"a steady load", 10 * mib, 10 * time.Second, 20 * mib, 50},
 		{"the same, seen for longer", 60 * mib, time.Minute, 20 * mib, 50},
 		{"a burst", 100 * mib, time.Second, 20 * mib, maxPercent},
-		{"no time", 100 * mib, 0, 20 * mib, maxPercent},
 		{"before the first collection", mib, time.Second, 0, maxPercent},
 	} {
 		if got := percentFor(tt.allocated, tt.in, tt.base); got != tt.want {
@@ -60,6 +59,26 @@ func TestCalm(t *testing.T) {
 		if looked != before || released != 2 {
 			t.Errorf("looked %d times at rest, handed back %d times", looked-before, released)
 		}
+	})
+}
+
+// TestLightWork checks that no collection is forced while the rate of allocations is about that of an idle process.
+func TestLightWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		now := heap{allocated: startAllocations, base: 12 << 20}
+		p := &gcPacer{percent: minPercent, at: time.Now(), seen: now, set: func(int) {}}
+		p.read = func() heap { now.allocated += 1000; return now }
+		p.release = func() { t.Error("a collection was forced") }
+		p.again = time.AfterFunc(interval, p.idle)
+		for range 10 {
+			time.Sleep(3 * interval)
+			synctest.Wait()
+			now.allocated += 10 << 20
+			p.adjust()
+			time.Sleep(time.Microsecond)
+			p.adjust()
+		}
+		p.again.Stop()
 	})
 }
 

@@ -24,6 +24,7 @@ func (g *gcPacer) spike() (end func()) {
 		defer g.mu.Unlock()
 		g.spikes--
 		g.spiked = true
+		g.surplus.Store(true)
 		g.again.Reset(interval)
 	}
 }
