@@ -264,7 +264,7 @@ var table = []struct {
 	{identity.APIServer, (*builder).aggregation},
 	{identity.Account("leader-election-controller"), (*builder).leaderElection},
 	{identity.Account("storage-version-migrator-controller"), func(b *builder) { b.add(storageversionmigrator.New(b.Client, b.Metadata)) }},
-	{identity.Account("skiff-definitions-installer"), func(b *builder) { b.add(definitions.New(b.Dynamic, b.Metadata, b.StandardDefinitions, b.OptionalAPIs)) }},
+	{identity.DefinitionsInstaller, func(b *builder) { b.add(definitions.New(b.Dynamic, b.Metadata, b.StandardDefinitions, b.OptionalAPIs)) }},
 	{identity.Account("skiff-helm-controller"), (*builder).charts},
 	{identity.Account("skiff-upgrade-controller"), (*builder).upgrades},
 

@@ -42,6 +42,9 @@ func New(name string, groups ...string) *User {
 	return &User{user.DefaultInfo{Name: name, Groups: append(groups, user.AllAuthenticated)}}
 }
 
+// DefinitionsInstaller installs the CustomResourceDefinitions in the executable. No token yields this very value.
+var DefinitionsInstaller = Account("skiff-definitions-installer")
+
 // Account returns the user of a service account in kube-system. The object need not exist.
 func Account(name string) *User {
 	return New(serviceaccount.MakeUsername(metav1.NamespaceSystem, name), serviceaccount.MakeGroupNames(metav1.NamespaceSystem)...)

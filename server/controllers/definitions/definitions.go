@@ -56,27 +56,34 @@ func (i *installer) Reconcile(ctx context.Context, api string) (reconcile.Result
 		return reconcile.Result{}, i.installStandard(ctx, api)
 	}
 	defer memory.ReleaseAfterWork()
+	err := eachObject(api, func(o *unstructured.Unstructured) error { return i.install(ctx, o) })
+	if apierrors.IsNotFound(err) { // an object's definition is not established yet
+		return reconcile.Result{RequeueAfter: 200 * time.Millisecond}, nil
+	}
+	return reconcile.Result{}, err
+}
+
+// eachObject calls install for the objects of an optional API, until it fails.
+func eachObject(api string, install func(*unstructured.Unstructured) error) error {
 	data, err := bundles.ReadFile(api + ".json.zst")
 	if err != nil {
-		return reconcile.Result{}, err
+		return err
 	}
 	decompressed, err := zstd.NewReader(bytes.NewReader(data), zstd.WithDecoderConcurrency(1))
 	if err != nil {
-		return reconcile.Result{}, err
+		return err
 	}
 	defer decompressed.Close()
 	for objects := json.NewDecoder(decompressed); objects.More(); {
 		var o unstructured.Unstructured
 		if err := objects.Decode(&o); err != nil {
-			return reconcile.Result{}, fmt.Errorf("read the objects of %s: %w", api, err)
+			return fmt.Errorf("read the objects of %s: %w", api, err)
 		}
-		if err := i.install(ctx, &o); apierrors.IsNotFound(err) { // its definition is not established yet
-			return reconcile.Result{RequeueAfter: 200 * time.Millisecond}, nil
-		} else if err != nil {
-			return reconcile.Result{}, fmt.Errorf("install the %s %s: %w", o.GetKind(), o.GetName(), err)
+		if err := install(&o); err != nil {
+			return fmt.Errorf("install the %s %s: %w", o.GetKind(), o.GetName(), err)
 		}
 	}
-	return reconcile.Result{}, nil
+	return nil
 }
 
 // install applies a cluster-scoped object, unless it is up to date or has been replaced.

@@ -5,7 +5,11 @@ import (
 	"testing"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/yaml"
+
+	"skiff/server/registry/apiextensions"
 )
 
 func TestStandardFiles(t *testing.T) {
@@ -24,5 +28,39 @@ func TestStandardFiles(t *testing.T) {
 	}
 	if left := AllStandard(func(string) bool { return true }); len(left) > 0 {
 		t.Errorf("%v are installed although their parts are disabled", left)
+	}
+}
+
+// TestValid validates all definitions in the executable, which the API server does not when it creates them.
+func TestValid(t *testing.T) {
+	count := 0
+	validate := func(o *unstructured.Unstructured) error {
+		if o.GetKind() != "CustomResourceDefinition" {
+			return nil
+		}
+		var d apiextensionsv1.CustomResourceDefinition
+		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, &d); err != nil {
+			return err
+		}
+		count++
+		rules := apiextensions.CustomResourceDefinitions().Strategy
+		rules.Default(&d)
+		rules.PrepareCreate(t.Context(), &d)
+		return rules.Validate(t.Context(), &d).ToAggregate()
+	}
+	for _, s := range AllStandard(func(string) bool { return false }) {
+		o, err := s.Object()
+		if err == nil {
+			err = validate(o)
+		}
+		if err != nil {
+			t.Errorf("%s: %v", s, err)
+		}
+	}
+	for _, api := range APIs {
+		before := count
+		if err := eachObject(api, validate); err != nil || count == before {
+			t.Errorf("%s has %d definitions: %v", api, count-before, err)
+		}
 	}
 }

@@ -12,9 +12,11 @@ import (
 	schemavalidation "k8s.io/apiextensions-apiserver/pkg/apiserver/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/cel/environment"
+	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/kube-openapi/pkg/validation/spec"
 	"k8s.io/utils/ptr"
 
+	"skiff/internal/kube/identity"
 	"skiff/server/registry"
 )
 
@@ -56,6 +58,10 @@ func refuseOnPanic(errs *field.ErrorList) {
 }
 
 func validateDefinition(ctx context.Context, d *definition) (errs field.ErrorList) {
+	// A test has validated the definitions in the executable. Doing it again would load CEL at each first start.
+	if u, ok := request.UserFrom(ctx); ok && u == identity.DefinitionsInstaller {
+		return nil
+	}
 	defer refuseOnPanic(&errs)
 	in, errs := internal(d)
 	if errs != nil {
