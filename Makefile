@@ -97,7 +97,7 @@ test-race: ## test the packages with the most shared memory under the race detec
 
 .PHONY: test-crash
 test-crash: ## kill the store 200 times, and simulate 200 power failures
-	SKIFF_CRASH_ROUNDS=200 go test ./test/crash -run 'TestKill|TestPowerCut' -v -timeout 60m
+	SKIFF_CRASH_ROUNDS=200 go test ./test/crash -run 'TestKill|TestLostBuffer|TestPowerCut' -v -timeout 60m
 
 .PHONY: test-vm
 test-vm: ## tests that need iSCSI, project quotas or WireGuard, in a virtual machine with Debian's kernel
@@ -248,6 +248,10 @@ bench: build ## benchmark the store, API server, proxy, startup and pods on this
 	go test -run XXX -bench . ./store/cluster ./server/api ./proxy/nft
 	go test -run XXX -bench Ready -benchtime 20x ./test/bench
 	go test -run XXX -bench 'PodDelete|Deployment' -benchtime 5x ./test/bench
+
+.PHONY: bench-wear
+bench-wear: build ## measure what boxes write to their disks in a day, for docs/reference/footprint.md; needs root, takes TIME=1h
+	SKIFF_WEAR_TIME=$(TIME) go test -run XXX -bench Wear -benchtime 1x -timeout 24h ./test/bench
 
 .PHONY: bench-backup
 bench-backup: ## compare backups and restores of volumes with the restic in PATH; needs GNU time and 20 GB, takes up to an hour

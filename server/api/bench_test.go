@@ -72,6 +72,7 @@ func benchPod(i int) *corev1.Pod {
 		Resources:    corev1.ResourceRequirements{Limits: limits, Requests: limits},
 		VolumeMounts: []corev1.VolumeMount{{Name: "token", MountPath: "/var/run/secrets/kubernetes.io/serviceaccount", ReadOnly: true}},
 	}}
+	p.Spec.Volumes = []corev1.Volume{{Name: "token"}}
 	p.Status.Phase = corev1.PodRunning
 	for _, t := range []corev1.PodConditionType{corev1.PodScheduled, corev1.PodReady, corev1.PodInitialized, corev1.ContainersReady} {
 		p.Status.Conditions = append(p.Status.Conditions, corev1.PodCondition{Type: t, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Now()})
@@ -80,7 +81,7 @@ func benchPod(i int) *corev1.Pod {
 	return p
 }
 
-func fillPods(b *testing.B, c kubernetes.Interface, n int) {
+func fillPods(b testing.TB, c kubernetes.Interface, n int) {
 	b.Helper()
 	var wg sync.WaitGroup
 	var i atomic.Int64
@@ -171,10 +172,11 @@ func BenchmarkList(b *testing.B) {
 type sink struct {
 	header http.Header
 	seen   func()
+	code   int
 }
 
 func (s *sink) Header() http.Header         { return s.header }
-func (s *sink) WriteHeader(int)             {}
+func (s *sink) WriteHeader(code int)        { s.code = code }
 func (s *sink) Write(p []byte) (int, error) { return len(p), nil }
 func (s *sink) Flush()                      { s.seen() }
 

@@ -150,8 +150,10 @@ func (p *place) mountDataDir(size int64, kind string) error {
 		return err
 	}
 	if kind != "" {
-		const script = `truncate -s "$1" "$3.img" && "mkfs.$2" -q "$3.img" && mount -o loop "$3.img" "$3" && chmod 700 "$3"`
-		if out, err := exec.Command("sh", "-c", script, "sh", fmt.Sprint(size), kind, p.dataDir()).CombinedOutput(); err != nil {
+		const script = `truncate -s "$1" "$3.img" && "mkfs.$2" -q $4 "$3.img" && mount -o loop "$3.img" "$3" && chmod 700 "$3"`
+		// Otherwise the kernel would go on initializing the file system, and Host.DiskWrites would count that.
+		options := map[string]string{"ext4": "-E lazy_itable_init=0"}[kind]
+		if out, err := exec.Command("sh", "-c", script, "sh", fmt.Sprint(size), kind, p.dataDir(), options).CombinedOutput(); err != nil {
 			return fmt.Errorf("mount a disk for %s: %w\n%s", p.dataDir(), err, out)
 		}
 		return nil
