@@ -183,6 +183,8 @@ static int has_unread_data(int file)
 {
 	int bytes = 0;
 
+	/* The kernel passes the output of a terminal on in the background. poll waits for that, and FIONREAD does not. */
+	poll(&(struct pollfd){ file, POLLIN, 0 }, 1, 0);
 	return ioctl(file, FIONREAD, &bytes) == 0 && bytes > 0;
 }
 
