@@ -31,7 +31,7 @@ func (r *restorer) file(ctx context.Context, p place, n, old *restic.Node) error
 	if st.Size == 0 || old.Links > 1 { // an interrupted attempt may have replaced the latter
 		old = &restic.Node{}
 	}
-	f, err := openAt(p.at(), p.name, flags)
+	f, err := p.openRegular(flags)
 	if err != nil {
 		return err
 	}
@@ -39,6 +39,18 @@ func (r *restorer) file(ctx context.Context, p place, n, old *restic.Node) error
 		return err
 	}
 	return cmp.Or(r.setMetadata(p, n), r.Progress(1, 0))
+}
+
+// openRegular creates a file, or opens one that is still regular: a device node would lead to a disk of the box.
+func (p place) openRegular(flags int) (f *os.File, err error) {
+	if flags&unix.O_EXCL != 0 {
+		return openAt(p.at(), p.name, flags)
+	}
+	err = p.use(func(kind uint32) bool { return kind == unix.S_IFREG }, func(path string) (err error) {
+		f, err = os.OpenFile(path, flags, 0)
+		return err
+	})
+	return f, err
 }
 
 type target struct {

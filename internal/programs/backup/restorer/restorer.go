@@ -1,6 +1,6 @@
 // Package restorer makes a directory equal to a tree in a restic repository, and writes only what differs. The tree may
-// come from a hostile node: nothing is written outside of the directory, and no link is followed. Nobody else may use the
-// directory meanwhile.
+// come from a hostile node: nothing is written outside of the directory, and no link is followed. That also holds if a
+// container replaces entries meanwhile, as it can next to a folder in a shared tree. The content is then not that of the tree.
 package restorer
 
 import (
@@ -110,6 +110,35 @@ func (p place) vacate() error {
 	return rmtree.Remove(p.procPath())
 }
 
+// use calls f with a path that leads to the entry itself, whatever replaces it later. It fails if accept does not like the
+// entry's type.
+func (p place) use(accept func(kind uint32) bool, f func(path string) error) error {
+	entry, err := openAt(p.at(), p.name, unix.O_PATH)
+	if err != nil {
+		return err
+	}
+	defer entry.Close()
+	var st unix.Stat_t
+	if err := unix.Fstat(int(entry.Fd()), &st); err != nil || !accept(st.Mode&unix.S_IFMT) {
+		return cmp.Or(err, errReplaced)
+	}
+	return f(fmt.Sprint("/proc/self/fd/", entry.Fd()))
+}
+
+var errReplaced = errors.New("another program has replaced it")
+
+// find returns the place of a path that has been restored. The caller closes its directory.
+func (r *restorer) find(name string) (place, error) {
+	dir, err := openAt(int(r.root.Fd()), ".", unix.O_PATH)
+	for step := range strings.SplitSeq(path.Dir(name), "/") {
+		if outer := dir; err == nil {
+			dir, err = openAt(int(outer.Fd()), step, unix.O_PATH|unix.O_DIRECTORY)
+			outer.Close()
+		}
+	}
+	return place{dir: dir, name: path.Base(name), path: name}, err
+}
+
 func (p place) wrap(err error) error {
 	if err == nil {
 		return nil
@@ -205,10 +234,15 @@ func (r *restorer) linkedFile(ctx context.Context, p place, n *restic.Node, same
 	if first.left--; first.left == 0 {
 		delete(r.links, key)
 	}
-	if p.stat().Ino == (place{dir: r.root, name: first.path}).stat().Ino && !p.vacant {
+	other, err := r.find(first.path)
+	if err != nil {
+		return err
+	}
+	defer other.dir.Close()
+	if p.stat().Ino == other.stat().Ino && !p.vacant {
 		return nil
 	}
-	return cmp.Or(p.vacate(), unix.Linkat(int(r.root.Fd()), first.path, p.at(), p.name, 0), r.Progress(1, n.Size))
+	return cmp.Or(p.vacate(), unix.Linkat(other.at(), other.name, p.at(), p.name, 0), r.Progress(1, n.Size))
 }
 
 func (r *restorer) special(p place, n *restic.Node) error {
@@ -235,7 +269,7 @@ func (r *restorer) setMetadata(p place, n *restic.Node) error {
 	}
 	lost, err := xattr.Replace(p.procPath(), n.Attributes)
 	if r.lostAttributes.CompareAndSwap(false, lost); err == nil && n.Type != restic.Symlink {
-		err = unix.Fchmodat(p.at(), p.name, n.Permissions(), 0)
+		err = p.use(func(kind uint32) bool { return kind != unix.S_IFLNK }, func(path string) error { return unix.Chmod(path, n.Permissions()) })
 	}
 	accessed, _ := unix.TimeToTimespec(n.AccessTime) // 1970 if a box with 32 bits cannot express it
 	modified, _ := unix.TimeToTimespec(n.ModTime)
