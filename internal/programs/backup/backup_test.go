@@ -212,7 +212,8 @@ func TestBackupResumes(t *testing.T) {
 	if !f.interrupted(4, func() error { _, err := f.tryBackup(); return err }) {
 		t.Fatal("the backup has not failed")
 	}
-	if r := f.backup(); r.Summary.Added > 12<<20 {
+	// The sizes of packs depend on the repository's random chunker. Two in a row always have more than 4 MiB.
+	if r := f.backup(); r.Summary.Added > 16<<20+64<<10 {
 		t.Errorf("the second attempt has sent %d bytes", r.Summary.Added)
 	}
 	f.restores("copy")
