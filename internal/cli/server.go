@@ -14,6 +14,7 @@ import (
 	"skiff/internal/files/datadir"
 	"skiff/internal/upgrade"
 	"skiff/proxy/overlay"
+	"skiff/runtime/instance"
 	"skiff/server"
 	"skiff/server/auth/authz"
 	"skiff/server/config"
@@ -113,6 +114,7 @@ func serverConfig(c *cli.Context) (server.Config, error) {
 	p := parser{Context: c}
 	cfg := server.Config{
 		DataDir:          c.String(flagDataDir),
+		RaftBuffer:       filepath.Join(instance.Of(c.String(flagDataDir)).RunDir(), "raft-buffer"),
 		NodeName:         p.nodeName(),
 		NodeIPs:          p.addrs("node-ip"),
 		BindAddress:      p.addr("bind-address"),

@@ -35,6 +35,8 @@ import (
 type Config struct {
 	// DataDir holds everything that must survive a restart.
 	DataDir string
+	// RaftBuffer is the path of a file in memory for the store, "" for none.
+	RaftBuffer string
 	// NodeName is the name of the server's Node object; "" keeps the current name, which is the
 	// host name on the first start.
 	NodeName string

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skiff/internal/files/datadir"
 	"skiff/internal/pki"
-	"skiff/runtime/instance"
 	"skiff/server/backup"
 	"skiff/server/cluster/join"
 	"skiff/server/cluster/membership"
@@ -76,7 +74,7 @@ func (c startup) openDatastore(ctx context.Context, network *peertls.Network, ad
 		}))
 	}
 	return orNil(cluster.Open(cluster.Config{
-		Dir: dir, NodeID: c.NodeName, Logger: slog.Default(), Buffer: filepath.Join(instance.Of(c.DataDir).RunDir(), "raft-buffer"),
+		Dir: dir, NodeID: c.NodeName, Logger: slog.Default(), Buffer: c.RaftBuffer,
 		Network: network, Cluster: joined.Store, Seeds: joined.Servers, Changed: addrs.Notify,
 		Witness: c.Witness,
 	}))

@@ -31,7 +31,7 @@ var openers = map[string]string{
 		containerd.fillSalvage containerd.restoreBlob containerd.removeDamagedID containerd.discard containerd.findDamagedBlob containerd.prepareDirectories
 		containerd.removeCNICache containerd.syncNetwork containerd.chooseSnapshotter csi.eachStaged image.openPullRecords images.loadRecord iscsi.others
 		localvolume.readDisks localvolume.remember logs.compress pod.restoreResize userns.New userns.write volume.keep
-		tasks.writeJSON tasks.readJSON tasks.enterNew tasks.newInput tasks.hasWriters tasks.start tasks.reopen tasks.holdOutput tasks.open tasks.newTerminal`,
+		workingcopy.isCurrent workingcopy.noteBase tasks.writeJSON tasks.readJSON tasks.enterNew tasks.newInput tasks.hasWriters tasks.start tasks.reopen tasks.holdOutput tasks.open tasks.newTerminal`,
 	"pods only get a mount of the file or directory itself, which they cannot replace": `container.hostsMount projectquota.open`,
 	"only the node writes to the directory of permits":                                 `fence.startProgram`,
 	"the directory is new, and pods get it read-only":                                  `volume.writeContent`,

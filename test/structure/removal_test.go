@@ -36,6 +36,7 @@ var removers = map[string]string{
 	"runtime/containerd/tasks.Delete":          "the state of a process that was executed in a container",
 	"runtime/containerd/tasks.loadContainer":   "the same, after a restart",
 	"runtime/containerd/tasks.destroy":         "runc's state of a container that has no processes, in /run",
+	"runtime/containerd/tasks.mountVolatile":   "the mark that overlayfs has left in its own work directory",
 	"runtime/containerd/tasks.remove":          "the bundle of a container",
 	"internal/programs.Prune":                  "the embedded executables of earlier versions",
 	"server/seed.Try":                          "the temporary directory with the keys of a trial",
