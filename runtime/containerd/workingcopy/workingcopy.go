@@ -71,8 +71,14 @@ func IsComplete(path string) bool {
 
 func (c *Copy) basePath() string { return c.path + baseSuffix }
 
+// noteBase overwrites the note in place, with one write of a fixed size, so that it needs no space.
 func (c *Copy) noteBase() error {
-	return atomicfile.Write(c.basePath(), []byte(strconv.Itoa(lastTransaction(c.disk))), 0o600)
+	f, err := os.OpenFile(c.basePath(), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(f, "%020d", lastTransaction(c.disk))
+	return errors.Join(err, f.Close())
 }
 
 func (c *Copy) isCurrent() bool {
