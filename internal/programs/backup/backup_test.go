@@ -212,9 +212,16 @@ func TestBackupResumes(t *testing.T) {
 	if !f.interrupted(4, func() error { _, err := f.tryBackup(); return err }) {
 		t.Fatal("the backup has not failed")
 	}
-	// The sizes of packs depend on the repository's random chunker. Two in a row always have more than 4 MiB.
-	if r := f.backup(); r.Summary.Added > 16<<20+64<<10 {
-		t.Errorf("the second attempt has sent %d bytes", r.Summary.Added)
+	// How much has arrived depends on the repository's random chunker. None of it may be sent again.
+	var arrived int64
+	_, err := fmt.Sscan(f.sh("cat ../repo/data/*/* | wc -c"), &arrived)
+	f.must(err)
+	if arrived < 4<<20 {
+		t.Fatalf("the first attempt has stored only %d bytes", arrived)
+	}
+	const overhead = 64 << 10 // trees and the headers of packs
+	if r := f.backup(); arrived+r.Summary.Added > 20<<20+overhead {
+		t.Errorf("after %d bytes, the second attempt has sent %d", arrived, r.Summary.Added)
 	}
 	f.restores("copy")
 }
