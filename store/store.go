@@ -53,6 +53,8 @@ type ListOptions struct {
 	// Filter, if not nil, excludes the items for which it returns false. It is called before an
 	// item is copied, and must not keep key and value.
 	Filter func(key string, value []byte, revision int64) bool
+	// Lean says that Filter has no use for an object's managed fields. It may then get values without them, which is faster.
+	Lean bool
 	// Field, if not nil, says that Filter excludes all items whose field has another value. The store
 	// may then find the others in an index.
 	Field *Field
@@ -65,7 +67,7 @@ type Field struct {
 	// Name identifies Read among the lists of a prefix.
 	Name string
 	// Read returns the field of an item, or false if the item cannot be read. It must not keep key and
-	// value, but its result may share their memory.
+	// value, but its result may share their memory. The value may lack an object's managed fields.
 	Read  func(key string, value []byte) (string, bool)
 	Value string
 }

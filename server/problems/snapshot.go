@@ -73,7 +73,7 @@ func (e *Engine) snapshot(ctx context.Context, c *rules.Cluster) error {
 
 // eachKey calls visit with the items that have a prefix in this server's state, without copying them.
 func eachKey(ctx context.Context, s store.Store, prefix string, visit func(key string, revision int64)) error {
-	_, err := s.List(ctx, prefix, store.ListOptions{ReadOptions: local, Filter: func(key string, _ []byte, revision int64) bool {
+	_, err := s.List(ctx, prefix, store.ListOptions{ReadOptions: local, Lean: true, Filter: func(key string, _ []byte, revision int64) bool {
 		visit(key, revision)
 		return false
 	}})

@@ -206,7 +206,7 @@ func (s *Store) collect(ctx context.Context, prefix, from string, opts ListOptio
 		return s.collectThenFilter(ctx, prefix, from, opts, sel, read)
 	}
 	var broken error
-	ask := store.ListOptions{ReadOptions: read, From: from, Limit: int(opts.Limit), Field: s.indexedField(sel)}
+	ask := store.ListOptions{ReadOptions: read, From: from, Limit: int(opts.Limit), Field: s.indexedField(sel), Lean: true}
 	if s.res.Codec == nil { // a conversion may keep its input
 		ask.Buffer = opts.Buffer
 	}

@@ -11,6 +11,7 @@ import (
 
 	"skiff/store"
 	"skiff/store/mvcc"
+	"skiff/store/packed"
 	"skiff/store/prealloc"
 )
 
@@ -285,11 +286,23 @@ func (b *backend) close() error {
 	return b.db.Close()
 }
 
+// packedFlag is set in the revision of an item in the file whose value is a packed.Value.
+const packedFlag = 1 << 63
+
 // An item in the file is its revision (8 bytes, big endian), then its value.
 func encodeItem(item *store.Item) []byte {
-	buf := make([]byte, 8, 8+len(item.Value))
+	buf, ok := packed.Append(make([]byte, 8, 8+len(item.Value)+packed.Slack), item.Value)
+	if ok {
+		binary.BigEndian.PutUint64(buf, uint64(item.Revision)|packedFlag)
+		return buf
+	}
 	binary.BigEndian.PutUint64(buf, uint64(item.Revision))
 	return append(buf, item.Value...)
+}
+
+func borrowItem(key, raw []byte) mvcc.Borrowed {
+	head := binary.BigEndian.Uint64(raw)
+	return mvcc.Borrowed{Key: key, Stored: raw[8:], Packed: head&packedFlag != 0, Revision: int64(head &^ packedFlag)}
 }
 
 func readItem(tx *bbolt.Tx, key string) (store.Item, bool) {
@@ -297,14 +310,6 @@ func readItem(tx *bbolt.Tx, key string) (store.Item, bool) {
 	if raw == nil {
 		return store.Item{}, false
 	}
-	return decodeItem(key, raw), true
-}
-
-// decodeItem returns an item that does not refer to raw.
-func decodeItem(key string, raw []byte) store.Item {
-	return store.Item{
-		Key:      key,
-		Value:    append(make([]byte, 0, len(raw)-8), raw[8:]...),
-		Revision: int64(binary.BigEndian.Uint64(raw)),
-	}
+	b := borrowItem(nil, raw)
+	return store.Item{Key: key, Value: b.AppendValue(make([]byte, 0, b.Len())), Revision: b.Revision}, true
 }

@@ -7,6 +7,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
+
+	"skiff/store/packed"
 )
 
 // bbolt panics on a damaged page. The state file can be rebuilt from other servers, or from the log
@@ -14,12 +16,12 @@ import (
 // reader of the page cannot continue.
 
 // checkPages ends the process after a panic of bbolt; it must be deferred. If calling is true, the
-// panic comes from a callback of the reader, and is passed on.
+// panic comes from a callback of the reader, and is passed on, unless that could not unpack a value.
 func (b *backend) checkPages(calling *bool) {
 	r := recover()
 	switch {
 	case r == nil:
-	case calling != nil && *calling, b.damaged == nil:
+	case calling != nil && *calling && r != packed.ErrDamaged, b.damaged == nil: //nolint:errorlint // a panic's value
 		panic(r)
 	default:
 		b.damaged(r)

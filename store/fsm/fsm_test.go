@@ -37,6 +37,11 @@ func log(index uint64, ops ...store.Op) *raft.Log {
 	return &raft.Log{Index: index, Type: raft.LogCommand, Data: c.Encode()}
 }
 
+// object returns a value that the state file packs: metadata with a name and managed fields, and a spec.
+func object(i uint64) []byte {
+	return fmt.Appendf(nil, "\x0a\x17\x0a\x04%04d\x8a\x01\x0e{\"f:image\":{}}\x12\x04spec", i%1e4)
+}
+
 // history returns a log of random changes.
 func history(n int) []*raft.Log {
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -47,6 +52,8 @@ func history(n int) []*raft.Log {
 		case 0: // a delete
 		case 1:
 			op.Value, op.Expect = []byte("never"), 1<<50
+		case 2:
+			op.Value = object(i)
 		default:
 			op.Value = fmt.Append(nil, i)
 		}
@@ -277,5 +284,23 @@ func TestBadSnapshots(t *testing.T) {
 	}
 	if got := dump(t, b); got != want {
 		t.Errorf("a refused snapshot has changed the state:\n got %s\nwant %s", got, want)
+	}
+}
+
+// TestFilterOfPackedValues checks that only a filter that asks for it gets values without managed fields.
+func TestFilterOfPackedValues(t *testing.T) {
+	f := openFSM(t, Config{FlushEntries: 1})
+	defer f.Close()
+	f.Apply(log(1, store.Op{Key: "pods/a", Value: object(7)}))
+	f.flusher.wait()
+	for lean, want := range map[bool]string{false: string(object(7)), true: "\x0a\x06\x0a\x040007\x12\x04spec"} {
+		var got string
+		res, err := f.State().List("", store.ListOptions{Lean: lean, Filter: func(_ string, value []byte, _ int64) bool {
+			got = string(value)
+			return true
+		}})
+		if err != nil || got != want || len(res.Items) != 1 || !bytes.Equal(res.Items[0].Value, object(7)) {
+			t.Errorf("lean %v: the filter got %q, want %q; listed %v, %v", lean, got, want, res.Items, err)
+		}
 	}
 }

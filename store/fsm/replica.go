@@ -137,7 +137,7 @@ func (r *Replica) load(snapshots raft.SnapshotStore, newest *raft.SnapshotMeta) 
 		return err
 	}
 	for count := uint64(0); ; count++ {
-		key, value, ok, err := s.next(count)
+		item, ok, err := s.next(count)
 		if err != nil {
 			return err
 		}
@@ -145,7 +145,7 @@ func (r *Replica) load(snapshots raft.SnapshotStore, newest *raft.SnapshotMeta) 
 			r.State = mvcc.NewState(table, s.revision, mvcc.Limits{})
 			return nil
 		}
-		table.Put(decodeItem(string(key), value))
+		table.Put(item)
 	}
 }
 

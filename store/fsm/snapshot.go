@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"github.com/hashicorp/raft"
 	"github.com/klauspost/compress/s2"
 	"go.etcd.io/bbolt"
 
+	"skiff/store"
 	"skiff/store/mvcc"
 )
 
@@ -103,12 +105,11 @@ func (s *snapshot) write(w io.Writer) error {
 		if b.Item != nil {
 			buf = appendString(buf, []byte(b.Item.Key))
 			buf = binary.AppendUvarint(buf, uint64(b.Item.Revision))
-			buf = appendString(buf, b.Item.Value)
 		} else {
 			buf = appendString(buf, b.Key)
 			buf = binary.AppendUvarint(buf, uint64(b.Revision))
-			buf = appendString(buf, b.Value)
 		}
+		buf = b.AppendValue(binary.AppendUvarint(buf, uint64(b.Len())))
 		s.bytes += int64(len(buf))
 		_, err = out.Write(buf)
 		return true
@@ -181,29 +182,28 @@ func (r *reader) bytes() ([]byte, error) {
 	return buf, nil
 }
 
-// next returns the next item in the file's encoding; ok is false at the end.
-func (r *reader) next(count uint64) (key, value []byte, ok bool, err error) {
+// next returns the next item; ok is false at the end.
+func (r *reader) next(count uint64) (item store.Item, ok bool, err error) {
 	tag, err := r.in.ReadByte()
 	if err != nil || tag > 1 {
-		return nil, nil, false, errBadSnapshot
+		return item, false, errBadSnapshot
 	}
 	if tag == 0 {
 		if n, err := binary.ReadUvarint(r.in); err != nil || n != count {
-			return nil, nil, false, errBadSnapshot
+			return item, false, errBadSnapshot
 		}
-		return nil, nil, false, nil
+		return item, false, nil
 	}
-	if key, err = r.bytes(); err != nil {
-		return nil, nil, false, err
+	key, err := r.bytes()
+	if err != nil {
+		return item, false, err
 	}
 	revision, err := binary.ReadUvarint(r.in)
-	if err != nil {
-		return nil, nil, false, errBadSnapshot
+	if err != nil || revision > math.MaxInt64 {
+		return item, false, errBadSnapshot
 	}
-	if value, err = r.bytes(); err != nil {
-		return nil, nil, false, err
-	}
-	return key, append(binary.BigEndian.AppendUint64(nil, revision), value...), true, nil
+	value, err := r.bytes()
+	return store.Item{Key: string(key), Value: value, Revision: int64(revision)}, err == nil, err
 }
 
 // load writes all items to db in transactions of limited size.
@@ -215,7 +215,7 @@ func (r *reader) load(db *bbolt.DB) error {
 			bucket := tx.Bucket(bucketItems)
 			bucket.FillPercent = 0.9 // the keys come in order
 			for bytes := 0; bytes < perTx; {
-				key, value, ok, err := r.next(count)
+				item, ok, err := r.next(count)
 				if err != nil {
 					return err
 				}
@@ -224,8 +224,8 @@ func (r *reader) load(db *bbolt.DB) error {
 					return nil
 				}
 				count++
-				bytes += len(key) + len(value)
-				if err := bucket.Put(key, value); err != nil {
+				bytes += len(item.Key) + len(item.Value)
+				if err := bucket.Put([]byte(item.Key), encodeItem(&item)); err != nil {
 					return err
 				}
 			}

@@ -28,12 +28,12 @@ func FuzzSnapshot(f *testing.F) {
 		}
 		count, read := uint64(0), 0
 		for {
-			key, value, ok, err := r.next(count)
+			item, ok, err := r.next(count)
 			if err != nil || !ok {
 				break
 			}
 			count++
-			read += len(key) + len(value) - 8 // the revision has 8 bytes here, and at least one there
+			read += len(item.Key) + len(item.Value)
 		}
 		if read > len(plain) {
 			t.Errorf("%d bytes were read of %d", read, len(plain))

@@ -51,9 +51,9 @@ func ScanState(r io.Reader, each func(store.Item) error) (Summary, error) {
 	}
 	sum := Summary{Cluster: s.cluster, Revision: s.revision}
 	for {
-		key, value, ok, err := s.next(uint64(sum.Keys))
-		if err == nil && ok && int64(binary.BigEndian.Uint64(value)) > s.revision {
-			err = fmt.Errorf("%w: %s has a later revision than the state", errBadSnapshot, key)
+		item, ok, err := s.next(uint64(sum.Keys))
+		if err == nil && ok && item.Revision > s.revision {
+			err = fmt.Errorf("%w: %s has a later revision than the state", errBadSnapshot, item.Key)
 		}
 		if err != nil {
 			return sum, fmt.Errorf("read the state: %w", err)
@@ -61,11 +61,11 @@ func ScanState(r io.Reader, each func(store.Item) error) (Summary, error) {
 		if !ok {
 			return sum, nil
 		}
-		if err := each(store.Item{Key: string(key), Value: value[8:], Revision: int64(binary.BigEndian.Uint64(value))}); err != nil {
+		if err := each(item); err != nil {
 			return sum, err
 		}
 		sum.Keys++
-		sum.Bytes += int64(len(value) - 8)
+		sum.Bytes += int64(len(item.Value))
 	}
 }
 

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"encoding/binary"
 	"strings"
 
 	"go.etcd.io/bbolt"
@@ -58,7 +57,7 @@ func (v *view) Ascend(from, end string, fn func(mvcc.Borrowed) bool) {
 		if len(recent) > 0 && recent[0].Key == string(k) {
 			continue // the newer one follows with the next key
 		}
-		if !fn(mvcc.Borrowed{Key: k, Value: raw[8:], Revision: int64(binary.BigEndian.Uint64(raw))}) {
+		if !fn(borrowItem(k, raw)) {
 			return
 		}
 	}

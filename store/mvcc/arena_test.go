@@ -12,7 +12,7 @@ func TestArenaUsesBuffer(t *testing.T) {
 	var want, got [][]byte
 	for i, size := range []int{10, arenaChunk / 2, arenaChunk, 100, arenaChunk / 4, arenaChunk / 4, 1} {
 		want = append(want, bytes.Repeat([]byte{byte(i + 1)}, size))
-		got = append(got, a.value(want[i]))
+		got = append(got, a.value(Borrowed{Stored: want[i]}))
 		_ = append(got[i], 0xff)
 	}
 	for i, inBuffer := range []bool{true, true, false, true, true, false, false} {

@@ -1,6 +1,9 @@
 package mvcc
 
-import "skiff/store"
+import (
+	"skiff/store"
+	"skiff/store/packed"
+)
 
 // Backend stores the latest value of every key. Only the applier calls Current, Put, Delete and
 // EndBatch. State serializes calls of Put, Delete and View.
@@ -30,11 +33,40 @@ type View interface {
 
 // Borrowed is an item whose key and value are only valid during a callback.
 type Borrowed struct {
-	Key      []byte
-	Value    []byte
+	Key []byte
+	// Stored is the value, or its packed.Value if Packed is true.
+	Stored   []byte
+	Packed   bool
 	Revision int64
-	// Item is set instead of Key and Value if the item stays valid.
+	// Item is set instead of the other fields if the item stays valid.
 	Item *store.Item
+}
+
+// Len returns the size of the value in bytes.
+func (b *Borrowed) Len() int {
+	if b.Packed {
+		return packed.Value(b.Stored).Len()
+	}
+	return len(b.lean())
+}
+
+// AppendValue appends the value.
+func (b *Borrowed) AppendValue(dst []byte) []byte {
+	if b.Packed {
+		return packed.Value(b.Stored).AppendTo(dst)
+	}
+	return append(dst, b.lean()...)
+}
+
+// lean returns the value without copying it, and so without its managed fields if these are packed.
+func (b *Borrowed) lean() []byte {
+	switch {
+	case b.Item != nil:
+		return b.Item.Value
+	case b.Packed:
+		return packed.Value(b.Stored).Lean()
+	}
+	return b.Stored
 }
 
 // keyString returns a copy of the key.

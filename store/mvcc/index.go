@@ -118,12 +118,8 @@ func (x *index) build(v View, prefix string, field *store.Field) bool {
 	x.entries = nil
 	entries, ok := btree.NewG(tableDegree, entry.less), true
 	v.Ascend(prefix, PrefixEnd(prefix), func(b Borrowed) bool {
-		value := b.Value
-		if b.Item != nil {
-			value = b.Item.Value
-		}
 		var e entry
-		if e, ok = x.entry(field, b.keyString(), value); ok {
+		if e, ok = x.entry(field, b.keyString(), b.lean()); ok {
 			entries.ReplaceOrInsert(e)
 		}
 		return ok

@@ -53,7 +53,7 @@ func (s *State) List(prefix string, opts store.ListOptions) (store.ListResult, e
 		at = opts.Revision
 	}
 	from := max(prefix, opts.From)
-	c := collector{limit: opts.Limit, maxBytes: opts.MaxBytes, filter: opts.Filter, undo: undo, arena: arena{buf: opts.Buffer[:0]}}
+	c := collector{limit: opts.Limit, maxBytes: opts.MaxBytes, filter: opts.Filter, lean: opts.Lean, undo: undo, arena: arena{buf: opts.Buffer[:0]}}
 	for len(c.undo) > 0 && c.undo[0].Key < from {
 		c.undo = c.undo[1:]
 	}
@@ -84,6 +84,8 @@ type collector struct {
 	maxBytes  int
 	bytes     int // of the items' values
 	filter    func(key string, value []byte, revision int64) bool
+	lean      bool
+	unpacked  []byte // the filter's last value
 	undo      []*store.Event
 	items     []store.Item
 	remaining int64
@@ -129,7 +131,12 @@ func (c *collector) matches(b Borrowed) bool {
 	case b.Item != nil:
 		return c.filter(b.Item.Key, b.Item.Value, b.Item.Revision)
 	}
-	return c.filter(unsafe.String(unsafe.SliceData(b.Key), len(b.Key)), b.Value, b.Revision)
+	value := b.lean()
+	if b.Packed && !c.lean {
+		c.unpacked = b.AppendValue(c.unpacked[:0])
+		value = c.unpacked
+	}
+	return c.filter(unsafe.String(unsafe.SliceData(b.Key), len(b.Key)), value, b.Revision)
 }
 
 // before reverts the changes of deleted keys less than key, or of all remaining ones if key is "".
@@ -164,7 +171,7 @@ type arena struct {
 }
 
 func (a *arena) item(b Borrowed) store.Item {
-	return store.Item{Key: a.key(b.Key), Value: a.value(b.Value), Revision: b.Revision}
+	return store.Item{Key: a.key(b.Key), Value: a.value(b), Revision: b.Revision}
 }
 
 // key appends k to the current builder. The strings of earlier builders stay valid.
@@ -179,14 +186,14 @@ func (a *arena) key(k []byte) string {
 	return a.keys.String()[start:]
 }
 
-func (a *arena) value(v []byte) []byte {
-	if cap(a.buf)-len(a.buf) < len(v) {
-		if len(v) > arenaChunk/4 {
-			return append(make([]byte, 0, len(v)), v...)
+func (a *arena) value(b Borrowed) []byte {
+	if n := b.Len(); cap(a.buf)-len(a.buf) < n {
+		if n > arenaChunk/4 {
+			return b.AppendValue(make([]byte, 0, n))
 		}
-		a.buf = make([]byte, 0, max(len(v), min(arenaChunk, 4*cap(a.buf))))
+		a.buf = make([]byte, 0, max(n, min(arenaChunk, 4*cap(a.buf))))
 	}
 	start := len(a.buf)
-	a.buf = append(a.buf, v...)
+	a.buf = b.AppendValue(a.buf)
 	return a.buf[start:len(a.buf):len(a.buf)]
 }

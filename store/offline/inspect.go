@@ -83,12 +83,12 @@ func (r *Report) readState(files *cluster.Files) (err error) {
 	r.Revision = revision
 	kinds := usageByResource{}
 	v.Ascend("", "", func(b mvcc.Borrowed) bool {
-		key, value := string(b.Key), b.Value
+		key := string(b.Key)
 		if b.Item != nil {
-			key, value = b.Item.Key, b.Item.Value
+			key = b.Item.Key
 		}
-		kinds.add(key, len(value))
-		r.Largest = append(r.Largest, Usage{Name: key, Count: 1, Bytes: int64(len(value))})
+		kinds.add(key, b.Len())
+		r.Largest = append(r.Largest, Usage{Name: key, Count: 1, Bytes: int64(b.Len())})
 		if len(r.Largest) >= 2*maxLargest {
 			r.Largest = bySize(r.Largest)[:maxLargest]
 		}

@@ -109,7 +109,7 @@ func TestVersions(t *testing.T) {
 	for name, tc := range map[string]struct {
 		marker, err string
 	}{
-		"newer format":       {`{"format":4,"skiff":"v9.0.0","kubernetes":"v1.37.2+skiff1"}`, "was last used by skiff v9.0.0"},
+		"newer format":       {`{"format":5,"skiff":"v9.0.0","kubernetes":"v1.37.2+skiff1"}`, "was last used by skiff v9.0.0"},
 		"newer Kubernetes":   {`{"format":1,"skiff":"v0.9.0","kubernetes":"v1.38.0+skiff1"}`, "(Kubernetes v1.38.0+skiff1, data format 1), newer than this"},
 		"older Kubernetes":   {`{"format":1,"skiff":"v0.0.9","kubernetes":"v1.36.9+skiff1"}`, ""},
 		"newer patch":        {`{"format":1,"skiff":"v0.1.9","kubernetes":"v1.37.9+skiff1"}`, ""},
