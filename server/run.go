@@ -98,10 +98,10 @@ func (o upgradeObserver) Ready(s Summary) {
 }
 
 // adviseOnDisk adds advice to an error that a full disk has caused. Everything acknowledged is on
-// the disk, so that a restart can continue.
+// the disk, so that a restart can continue. The error rarely says which file system it is.
 func adviseOnDisk(err error, dataDir string) error {
 	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return err
 	}
-	return fmt.Errorf("%w: no data is lost, free disk space (`df -h %s`) and restart", err, dataDir)
+	return fmt.Errorf("%w: no data is lost, free disk space (`df -h %s /run`) and restart", err, dataDir)
 }
