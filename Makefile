@@ -116,6 +116,11 @@ test-boxes: root dist ## run small emulated machines through reboots, power cuts
 	@scripts/example $(DIST_ARCHS)
 	SKIFF_DIST=$(CURDIR)/dist go test ./test/boxes -count=1 -v -timeout 3h -run '$(TEST)'
 
+.PHONY: test-release
+test-release: root ## make a release to try, and install its archive on an emulated arm64 box by the tutorial; needs root
+	$(MAKE) release TRIAL=yes DIST_ARCHS=arm64
+	SKIFF_ARCHIVE=$(CURDIR)/dist/skiff-arm64.tar.gz go test ./test/boxes -count=1 -v -timeout 1h -run TestRelease
+
 .PHONY: soak
 soak: build ## create and delete COUNT=20000 pods, and check that the server holds no more than before; needs root, takes an hour
 	SKIFF_SOAK=$(or $(COUNT),20000) go test ./test/e2e -count=1 -run TestSoak -v -timeout 6h

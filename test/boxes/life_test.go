@@ -34,7 +34,7 @@ func TestLife(t *testing.T) {
 			t.Log(m.Run("uname -rm; grep MemTotal /proc/meminfo"))
 			empty := m.ShutDown()
 			m.Boot()
-			for _, step := range tutorial(t) {
+			for _, step := range tutorial(t, "sh") {
 				m.Run(strings.NewReplacer("ADDRESS", machine.Address, "bin/skiff install", install).Replace(step))
 			}
 			b := serveWeb(t, m)
@@ -59,10 +59,28 @@ func TestLife(t *testing.T) {
 	}
 }
 
-// tutorial returns the steps of the tutorial that need one box.
-func tutorial(t *testing.T) (steps []string) {
+// TestRelease installs the archive of a release, and runs the tutorial with it.
+func TestRelease(t *testing.T) {
+	archive := os.Getenv("SKIFF_ARCHIVE")
+	if archive == "" {
+		t.Skip("make test-release runs this test")
+	}
+	of := machine.Model{Arch: "arm64", Kernel: machine.CommonKernel, Megabytes: 256}
+	m := machine.New(t, of, map[string][]byte{"root/skiff-arm64.tar.gz": read(t, archive)})
+	for _, step := range append(tutorial(t, "sh archive"), tutorial(t, "sh")[1:]...) {
+		t.Log(m.Run(strings.ReplaceAll(step, "ADDRESS", machine.Address)))
+	}
+	m.Eventually("the restored note", func() error {
+		_, err := m.Try("curl -K curlrc https://notes.home.arpa/keys/todo | grep 'buy milk'")
+		return err
+	})
+	t.Log(m.Run("skiff version"))
+}
+
+// tutorial returns the steps of the tutorial that need one box, from the code blocks with an info string.
+func tutorial(t *testing.T, info string) (steps []string) {
 	page, _, found := strings.Cut(string(read(t, "../../docs/getting-started/tutorial.md")), "Add a second and a third box")
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(page, -1) {
+	for _, block := range regexp.MustCompile("(?s)```"+info+"\n(.*?)```").FindAllStringSubmatch(page, -1) {
 		steps = append(steps, block[1])
 	}
 	if !found || len(steps) == 0 {
