@@ -77,18 +77,21 @@ func TestSlowServer(t *testing.T) {
 	}
 }
 
-// lead makes a server the leader, or a follower, by stopping whichever other server leads.
+// lead makes a server the leader, or a follower, by killing whichever other server leads. One that is stopped
+// hands over to the first of the servers that have caught up, which is never the third of a quiet cluster.
 func (c *trio) lead(t *testing.T, h *host.Host, so bool) {
 	t.Helper()
-	for {
+	const elections = 40
+	for range elections {
 		leader, others := c.leader(t, c.servers[0])
 		if so == (leader == h) {
 			return
 		}
-		leader.Stop()
+		leader.Kill()
 		leader.Start("--disable-agent")
 		c.awaitServers(t, others[0], allVote)
 	}
+	t.Fatalf("the server has won none of %d elections", elections)
 }
 
 // uninstallStopped stops and uninstalls a server while its disk is still mounted. Otherwise, Skiff would keep its record
