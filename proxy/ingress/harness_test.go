@@ -35,9 +35,13 @@ type fixture struct {
 	certificates  []any
 }
 
-func newFixture(t testing.TB) *fixture {
+// newFixture starts a proxy, after changes that would race with it.
+func newFixture(t testing.TB, changes ...func(*server)) *fixture {
 	f := &fixture{TB: t}
 	f.server = newServer(Config{Logger: slog.New(slog.DiscardHandler)})
+	for _, change := range changes {
+		change(f.server)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(func() { cancel(); f.background.Wait(); f.transports.close() })
 	for public, address := range map[uint16]*string{80: &f.plain, 443: &f.secure} {

@@ -10,8 +10,7 @@ import (
 
 // TestResponseHeads checks that the head of a response counts for the client's connection, by what it can become.
 func TestResponseHeads(t *testing.T) {
-	f := newFixture(t)
-	f.connections.Limit = 10
+	f := newFixture(t, func(s *server) { s.connections.Limit = 10 })
 	f.configure(`routes: [{}]`)
 	f.setEndpoints("web", f.backend(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/cookie" {

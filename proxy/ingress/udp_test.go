@@ -27,8 +27,7 @@ func (f *fixture) udpBackend(name string) string {
 }
 
 func TestUDP(t *testing.T) {
-	f := newFixture(t)
-	f.connections.Limit = minFlows
+	f := newFixture(t, func(s *server) { s.connections.Limit = minFlows })
 	socket, err := bindUDP(t.Context(), 0)
 	f.must(err)
 	defer socket.Close()
