@@ -62,6 +62,33 @@ func TestPowerCut(t *testing.T) {
 	})
 }
 
+// TestPowerCutAfterStart cuts the power before the file system has committed the start of a container that must only run once.
+func TestPowerCutAfterStart(t *testing.T) {
+	t.Parallel()
+	h := host.New(t, host.Card)
+	h.Start()
+	h.ImportBox()
+	for round := range 3 { // the kernel commits every five seconds, and for each sync of another test
+		pod, runs := fmt.Sprint("once-", round), t.TempDir()
+		h.Kubectl("run", pod, "--image", host.BoxImage, "--restart=Never", "--overrides", fmt.Sprintf(`{"spec": {
+			"volumes": [{"name": "runs", "hostPath": {"path": %q}}],
+			"containers": [{"name": "box", "image": %q, "command": ["sh", "-c", "mktemp -p /runs; sleep 1000"],
+				"volumeMounts": [{"name": "runs", "mountPath": "/runs"}]}]}}`, runs, host.BoxImage))
+		h.Kubectl("wait", "--for=condition=Ready", "pod/"+pod, "--timeout=60s")
+		h.PowerCutWithCache()
+		h.Start()
+		eventually(t, "the end of the pod", func() error {
+			if files, _ := filepath.Glob(runs + "/*"); len(files) > 1 {
+				t.Fatalf("%s has run %d times", pod, len(files))
+			}
+			if got := h.Kubectl("get", "pod", pod, "-o", "jsonpath={.status.phase} {.status.containerStatuses[0].restartCount}"); got != "Failed 0" {
+				return fmt.Errorf("its phase and restart count are %q", got)
+			}
+			return nil
+		})
+	}
+}
+
 const powerCutPods = `
 apiVersion: v1
 kind: Pod

@@ -79,9 +79,10 @@ func (w *worker) syncShutdown() {
 	case len(alive) > 0 && time.Until(w.shutdown.killAt) > 0:
 		w.wake(w.shutdown.killAt)
 	case len(alive) > 0:
-		w.recordInterrupted(alive)
+		w.recordInterrupted()
 		w.killAll(alive)
 	case len(w.kills) == 0:
+		w.recordInterrupted()
 		w.beginUnmount()
 	}
 }
@@ -122,9 +123,9 @@ func RecordInterrupted(dir string, ids []string) error {
 
 // recordInterrupted notes on disk that containers are about to be stopped. Their exit codes then say nothing about their
 // work: a Job has not succeeded because its program exits with 0 on SIGTERM.
-func (w *worker) recordInterrupted(alive []*instance) {
+func (w *worker) recordInterrupted() {
 	var ids []string
-	for _, c := range alive {
+	for _, c := range w.runtime.inState(stateCreated, stateRunning, stateUnknown) {
 		if !w.wasInterrupted(c) {
 			ids = append(ids, c.Id)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
 	corev1 "k8s.io/api/core/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
@@ -31,6 +32,15 @@ type runtimeState struct {
 type instance struct {
 	*runtimeapi.ContainerStatus
 	sandbox string
+}
+
+// killed returns what to assume of a container that was only created when its sandbox ended. It may well have run: a
+// power cut takes the runtime's record of a start with it, and a container must not run twice against its restart policy.
+func (i *instance) killed() *instance {
+	s := proto.CloneOf(i.ContainerStatus)
+	s.State, s.FinishedAt, s.ExitCode = stateExited, s.CreatedAt, killedExit
+	s.Reason, s.Message = "ContainerStatusUnknown", "The pod sandbox ended while the container was starting"
+	return &instance{s, i.sandbox}
 }
 
 // refresh lists the pod's sandboxes and containers. It reuses the statuses of those whose state has
@@ -71,6 +81,9 @@ func (r runtimeState) refresh(ctx context.Context, m *Manager, uid string) (runt
 				return r, fmt.Errorf("get status of container %s: %w", c.Id, err)
 			}
 			i = &instance{resp.Status, c.PodSandboxId}
+		}
+		if s := next.sandbox(i.sandbox); i.State == stateCreated && (s == nil || s.State != sandboxReady) {
+			i = i.killed()
 		}
 		next.containers = append(next.containers, *i)
 	}
@@ -122,10 +135,12 @@ func (r runtimeState) latestIn(sandbox, name string) *instance {
 }
 
 // alive returns the containers that are running or whose state is unknown.
-func (r runtimeState) alive() []*instance {
+func (r runtimeState) alive() []*instance { return r.inState(stateRunning, stateUnknown) }
+
+func (r runtimeState) inState(states ...runtimeapi.ContainerState) []*instance {
 	var out []*instance
 	for i := range r.containers {
-		if s := r.containers[i].State; s == stateRunning || s == stateUnknown {
+		if slices.Contains(states, r.containers[i].State) {
 			out = append(out, &r.containers[i])
 		}
 	}

@@ -48,8 +48,14 @@ const killedExit = 137
 
 // wantsSandbox reports whether any container would run in a new sandbox. Containers that ended and
 // are not restarted would not. A container that still runs in the old sandbox counts if it is
-// restarted after being killed.
+// restarted after being killed. None runs after an init container that has failed for good.
 func (w *worker) wantsSandbox() bool {
+	for i := range w.pod.Spec.InitContainers {
+		c := &w.pod.Spec.InitContainers[i]
+		if last := w.runtime.latest(c.Name); last != nil && last.State == stateExited && last.ExitCode != 0 && !w.shouldStart(c, last) && !w.restartingAll() {
+			return false
+		}
+	}
 	for i := range w.pod.Spec.Containers {
 		c := &w.pod.Spec.Containers[i]
 		last := w.runtime.latest(c.Name)

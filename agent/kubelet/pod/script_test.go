@@ -148,6 +148,11 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 			return "no such container\n"
 		}
 		return ""
+	case "losestart": // losestart POD CONTAINER
+		if !w.rt.LoseStart("default", args[1], args[2]) {
+			return "no such container\n"
+		}
+		return ""
 	case "killsandbox":
 		w.rt.KillSandbox("default", args[1])
 		return ""

@@ -140,6 +140,15 @@ func (r *Runtime) LoseState(namespace, pod, name string) bool {
 	})
 }
 
+// LoseStart ends a running container, and makes the runtime report it as created, as containerd does after a power cut
+// that closely follows the start.
+func (r *Runtime) LoseStart(namespace, pod, name string) bool {
+	return r.withRunning(namespace, pod, name, func(c *container) {
+		r.exitLocked(c, 0, "", "")
+		c.state = runtimeapi.ContainerState_CONTAINER_CREATED
+	})
+}
+
 func (r *Runtime) withRunning(namespace, pod, name string, change func(*container)) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

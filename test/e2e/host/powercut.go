@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -27,6 +28,31 @@ func (h *Host) PowerCut() {
 	in := instance.Of(h.DataDir)
 	if err := errors.Join(h.place.killAll(in), h.renewView(), h.unmountAll(in), removeCgroups(in), removeRunDir(in), h.renewNamespace()); err != nil {
 		h.t.Fatalf("cut the power of %s: %v", h.Name, err)
+	}
+}
+
+// PowerCutWithCache is like PowerCut for a Card, which also loses all that the kernel has not written to it yet.
+func (h *Host) PowerCutWithCache() {
+	h.t.Helper()
+	h.Kill()
+	dir, err := os.Open(h.DataDir)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	// This must never hit the machine's file system.
+	var its, machines unix.Stat_t
+	if err := errors.Join(unix.Fstat(int(dir.Fd()), &its), unix.Stat(h.Dir, &machines)); err != nil || its.Dev == machines.Dev {
+		h.t.Fatalf("%s is not on a disk of its own (%v)", h.DataDir, err)
+	}
+	const shutdown, withoutFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH
+	if err := errors.Join(unix.IoctlSetPointerInt(int(dir.Fd()), shutdown, withoutFlush), dir.Close()); err != nil {
+		h.t.Fatal(err)
+	}
+	h.PowerCut()
+	// The mount namespaces of other tests can keep the old file system alive, so the host gets a copy of its disk.
+	const script = `umount -l "$1" && cp --sparse=always "$1.img" "$1.new" && mv "$1.new" "$1.img" && mount -o loop "$1.img" "$1"`
+	if out, err := exec.Command("sh", "-c", script, "sh", h.DataDir).CombinedOutput(); err != nil {
+		h.t.Fatalf("mount the disk of %s again: %v\n%s", h.Name, err, out)
 	}
 }
 
