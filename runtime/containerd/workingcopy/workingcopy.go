@@ -11,7 +11,6 @@
 package workingcopy
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -32,8 +31,9 @@ type Copy struct {
 	path string
 	mu   sync.Mutex
 	disk *bbolt.DB
-	// saved is the ID of the copy's last transaction that is on disk, 0 if that is unknown.
-	saved int
+	// saved is the ID of the copy's last transaction that Save has written, and packed that of the last one that is on
+	// disk in any form. They are 0 if that is unknown.
+	saved, packed int
 }
 
 // Open opens the database at diskPath, or creates it, and makes sure that its working copy is at path.
@@ -104,113 +104,44 @@ func (c *Copy) load(options *bbolt.Options) error {
 	if err != nil {
 		return err
 	}
-	_, err = mirror(db, c.disk)
+	diff, _, err := diffOf(db, c.disk)
+	if err == nil {
+		err = db.Update(func(tx *bbolt.Tx) error { return apply(tx, diff) })
+	}
+	if err == nil {
+		err = unpack(db)
+	}
 	return errors.Join(err, db.Close())
 }
 
 // Save writes all changes of db, the open working copy, to the disk. Without any, it writes nothing.
-func (c *Copy) Save(db *bbolt.DB) error {
+func (c *Copy) Save(db *bbolt.DB) error { return c.save(db, &c.saved, apply) }
+
+// SavePacked is like Save for changes that will mostly be undone soon. bbolt takes a page or more for each bucket that
+// changes, and for each one above it. So while they are small, all changes since the last Save are stored as one compressed value.
+func (c *Copy) SavePacked(db *bbolt.DB) error { return c.save(db, &c.packed, pack) }
+
+// save writes the changes of db, unless last says that this has been done.
+func (c *Copy) save(db *bbolt.DB, last *int, write func(tx *bbolt.Tx, diff []byte) error) error {
 	wanted := lastTransaction(db)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.saved >= wanted && wanted > 0 {
+	if *last >= wanted && wanted > 0 {
 		return nil // together with the changes of another caller
 	}
-	id, err := mirror(c.disk, db)
+	diff, id, err := diffOf(c.disk, db)
+	if err == nil && len(diff) > 0 {
+		err = c.disk.Update(func(tx *bbolt.Tx) error { return write(tx, diff) })
+	}
 	if err == nil {
 		err = c.noteBase()
 	}
 	if err != nil {
 		return fmt.Errorf("save %s: %w", c.disk.Path(), err)
 	}
-	c.saved = id
+	*last, c.packed = id, id
 	return nil
 }
 
 // Close closes the database on disk, without saving anything.
 func (c *Copy) Close() error { return c.disk.Close() }
-
-// mirror makes one database equal to another in a single transaction, and returns the ID of the state that it has read.
-func mirror(to, from *bbolt.DB) (id int, err error) {
-	tx, err := to.Begin(true)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = tx.Rollback() }() // it fails after a commit
-	var m merger
-	err = from.View(func(source *bbolt.Tx) error {
-		id = source.ID()
-		return m.merge(tx.Cursor().Bucket(), source.Cursor().Bucket())
-	})
-	if err != nil || !m.changed {
-		return id, err
-	}
-	return id, tx.Commit()
-}
-
-// merger only changes what differs, so that bbolt writes few pages.
-type merger struct{ changed bool }
-
-func (m *merger) merge(to, from *bbolt.Bucket) error {
-	if err := m.removeOthers(to, from); err != nil {
-		return err
-	}
-	if to.Sequence() != from.Sequence() {
-		if err := m.did(to.SetSequence(from.Sequence())); err != nil {
-			return err
-		}
-	}
-	return from.ForEach(func(key, value []byte) (err error) {
-		inner := innerBucket(from, key, value)
-		if inner == nil {
-			if old := to.Get(key); old == nil || !bytes.Equal(old, value) {
-				return m.did(to.Put(key, append([]byte{}, value...))) // bbolt keeps the value until the commit
-			}
-			return nil
-		}
-		target := to.Bucket(key)
-		if target == nil {
-			if target, err = to.CreateBucket(key); m.did(err) != nil {
-				return err
-			}
-		}
-		return m.merge(target, inner)
-	})
-}
-
-// removeOthers removes the keys that from does not have, or has as a bucket in place of a value, or the reverse.
-func (m *merger) removeOthers(to, from *bbolt.Bucket) error {
-	var removals []func() error // a cursor does not survive changes
-	source := from.Cursor()
-	_ = to.ForEach(func(key, value []byte) error {
-		isBucket := innerBucket(to, key, value) != nil
-		if k, v := source.Seek(key); bytes.Equal(k, key) && isBucket == (innerBucket(from, k, v) != nil) {
-			return nil
-		}
-		remove := to.Delete
-		if isBucket {
-			remove = to.DeleteBucket
-		}
-		removals = append(removals, func() error { return remove(key) })
-		return nil
-	})
-	for _, remove := range removals {
-		if err := m.did(remove()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (m *merger) did(err error) error {
-	m.changed = true
-	return err
-}
-
-// innerBucket returns the bucket at a key whose value a cursor has returned, nil if it is none.
-func innerBucket(b *bbolt.Bucket, key, value []byte) *bbolt.Bucket {
-	if value != nil {
-		return nil
-	}
-	return b.Bucket(key)
-}

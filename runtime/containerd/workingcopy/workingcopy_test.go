@@ -1,8 +1,10 @@
 package workingcopy
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -79,7 +81,7 @@ func (b *box) dump(db *bbolt.DB) string {
 		fmt.Fprint(&text, "{", at.Sequence())
 		defer text.WriteString("}")
 		return at.ForEach(func(key, value []byte) error {
-			if fmt.Fprint(&text, key, len(value)); at.Bucket(key) != nil {
+			if fmt.Fprint(&text, key, len(value), crc32.ChecksumIEEE(value)); at.Bucket(key) != nil {
 				return list(at.Bucket(key))
 			}
 			return nil
@@ -143,4 +145,73 @@ func TestRestart(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestSavePacked cuts the power after each few saves.
+func TestSavePacked(t *testing.T) {
+	b, rnd := newBox(t), rand.New(rand.NewPCG(1, 2))
+	packed := 0
+	for round := range 60 {
+		for range 1 + rnd.IntN(3) {
+			b.change(b.db, rnd)
+			if rnd.IntN(8) == 0 {
+				b.putNoise(rnd, maxPacked)
+			}
+			b.check(b.SavePacked(b.db))
+		}
+		want := b.dump(b.db)
+		if b.dump(b.disk) != want {
+			packed++
+		}
+		if rnd.IntN(8) == 0 {
+			if b.check(b.Save(b.db)); b.dump(b.disk) != want {
+				t.Fatalf("round %d: Save has not applied the packed changes", round)
+			}
+		}
+		b.change(b.db, rnd)
+		if b.cutPower(); b.dump(b.db) != want {
+			t.Fatalf("round %d: the copy has\n%s\nwant\n%s", round, b.dump(b.db), want)
+		}
+	}
+	if packed < 10 || packed == 60 {
+		t.Errorf("the changes were packed in %d of 60 rounds", packed)
+	}
+}
+
+func TestDamagedPack(t *testing.T) {
+	b, rnd := newBox(t), rand.New(rand.NewPCG(1, 2))
+	b.change(b.db, rnd)
+	b.check(b.Save(b.db))
+	want := b.dump(b.db)
+	b.putNoise(rnd, 100)
+	b.check(b.SavePacked(b.db))
+	b.check(b.disk.Update(func(tx *bbolt.Tx) error {
+		value := bytes.Clone(tx.Bucket(packedName).Get(packedName))
+		value[len(value)/2]++
+		return tx.Bucket(packedName).Put(packedName, value)
+	}))
+	if b.cutPower(); b.dump(b.db) != want {
+		t.Errorf("the copy has\n%s\nwant what Save has written\n%s", b.dump(b.db), want)
+	}
+}
+
+func (b *box) cutPower() {
+	b.close()
+	b.check(os.RemoveAll(b.file("run")))
+	b.open()
+}
+
+// putNoise adds a value that cannot be compressed.
+func (b *box) putNoise(rnd *rand.Rand, size int) {
+	noise := make([]byte, size)
+	for i := range noise {
+		noise[i] = byte(rnd.Uint32())
+	}
+	b.check(b.db.Update(func(tx *bbolt.Tx) error {
+		at, err := tx.CreateBucketIfNotExists([]byte("noise"))
+		if err != nil {
+			return err
+		}
+		return at.Put([]byte("value"), noise)
+	}))
 }
