@@ -38,11 +38,14 @@ type Daemon struct {
 	pause       pauseImport
 	network     podNetwork
 	events      *eventHub
+	exits       exitSaver
 	failed      chan error
 	locks       []io.Closer
 	closeOnce   sync.Once
 	// saving is held while the list of images is written.
 	saving sync.Mutex
+	// removingVolumes is held in removeOrphanedVolumes.
+	removingVolumes sync.Mutex
 	// background tracks the goroutines that continue after the start; cancel stops them.
 	background sync.WaitGroup
 	cancel     context.CancelFunc
@@ -87,12 +90,15 @@ func (d *Daemon) start(ctx context.Context) error {
 	if err := d.cfg.reserveDiskSpace(); err != nil {
 		d.log.Warn("cannot reserve disk space for the next start; free some before restarting skiff, or running containers may be lost", "err", err)
 	}
-	d.events = newEventHub(d.services.cri)
+	d.exits = exitSaver{d: d, wake: make(chan struct{}, 1)}
+	d.events = newEventHub(d.services.cri, d.exits.notify)
 	ctx, d.cancel = context.WithCancel(ctx)
 	if err := d.prepareImages(ctx); err != nil {
 		return err
 	}
+	d.background.Go(func() { d.exits.run(ctx) })
 	d.background.Go(func() {
+		d.removeOrphanedVolumes(ctx)
 		if err := d.cleanUpOrphans(ctx, sockets, netns); err != nil && ctx.Err() == nil {
 			d.log.Warn("cannot remove what an earlier daemon left behind", "err", err)
 		}
@@ -126,13 +132,10 @@ func (d *Daemon) prepareDirectories(ctx context.Context) error {
 	if err := d.discardIfDamaged(ctx); err != nil {
 		return err
 	}
-	if err := recoverExitCodes(ctx, d.cfg.Layout, d.log); err != nil {
-		d.log.Warn("cannot recover the exit codes of containers that exited while skiff was down", "err", err)
-	}
 	if err := d.cfg.removeDeletedBundles(); err != nil {
 		d.log.Warn("cannot remove the files of deleted containers", "err", err)
 	}
-	return nil
+	return d.cfg.linkSandboxes()
 }
 
 // startServer starts containerd's plugins, and waits until CRI is ready.
@@ -152,14 +155,14 @@ func (d *Daemon) startServer(ctx context.Context) error {
 	if err := server.CreateTopLevelDirectories(conf); err != nil {
 		return err
 	}
-	registerMetadata(&d.metadata, d.cfg.Layout)
+	registerMetadata(&d.metadata, &d.cfg)
 	registerGCScheduler()
 	registerOverlaySnapshotter(d.cfg.Layout, d.metadata.save)
 	registerImageView()
 	registerDiffer(differWalking, nil)
 	registerDiffer(differPull, d.cfg.checkFree)
 	registerShimServer()
-	registerTaskRuntime(&d.cfg)
+	adaptPlugins(&d.cfg)
 	if err := registerTransferPlugin(d.cfg.Registries, d.cfg.checkFree); err != nil {
 		return err
 	}

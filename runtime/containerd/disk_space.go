@@ -1,28 +1,25 @@
 package containerd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
-	apievents "github.com/containerd/containerd/api/events"
-	"github.com/containerd/containerd/v2/core/events"
 	"golang.org/x/sys/unix"
 
 	"skiff/internal/files/atomicfile"
 )
 
-// containerd writes the state of a container to a new file when the container ends, and the states of all
-// containers when it starts. On a full disk it fails: after a start, it has forgotten containers that keep
-// running while the kubelet starts others, and a container that has ended counts as running forever, so that its
-// pod cannot be deleted. To prevent this, a running daemon reserves disk space.
+// containerd needs some space on disk to start, and to save how containers have ended. When it starts, it also writes the
+// status of each container to a new file in /run. If that fails, it forgets containers that keep running, while the
+// kubelet starts others. So a running daemon reserves space in both places.
 
 const (
-	// startSpace is enough for the temporary files of about 200 containers at the next start.
-	startSpace = 1 << 20
+	// startSpace is for the next start, and statusSpace for its temporary files in /run.
+	startSpace  = 1 << 20
+	statusSpace = 256 << 10
 	// stopSpace is for containers that are stopped while the disk is full, each of which gets
 	// spacePerStop.
 	stopSpace    = 1 << 20
@@ -33,11 +30,12 @@ const (
 )
 
 func (l Layout) reservedSpaceFile() string { return filepath.Join(l.Root, "room") }
+func (l Layout) reservedStateFile() string { return filepath.Join(l.State, "room") }
 
 // freeDiskSpace releases the reserved space.
 func (l Layout) freeDiskSpace() error {
 	l.adjustInodes(reservedInodes)
-	return atomicfile.Remove(l.reservedSpaceFile())
+	return errors.Join(atomicfile.Remove(l.reservedSpaceFile()), atomicfile.Remove(l.reservedStateFile()))
 }
 
 // freeSpaceToStop releases some of the reserved space if the disk is full. When there is space again, it is
@@ -91,38 +89,27 @@ func (l Layout) adjustInodes(wanted uint64) {
 	}
 }
 
-// makeRoomToStop lets containerd record that a container has ended, also on a full disk.
-func (c *Config) makeRoomToStop() {
+// makeRoomForExits lets the database record that a container has ended, also on a full disk.
+func (c *Config) makeRoomForExits() {
 	if err := c.freeSpaceToStop(); err != nil {
-		c.Logger.Warn("cannot free reserved disk space to stop a container", "err", err)
+		c.Logger.Warn("cannot free reserved disk space to save the exit code of a container", "err", err)
 	}
 }
 
-// roomMaker is an events.Publisher that makes room when a container has exited. Until then, the container itself
-// may take what is freed.
-type roomMaker struct {
-	events.Publisher
-	cfg *Config
-}
-
-// Publish implements events.Publisher.
-func (r roomMaker) Publish(ctx context.Context, topic string, event events.Event) error {
-	if exit, ok := event.(*apievents.TaskExit); ok && exit.ID == exit.ContainerID {
-		r.cfg.makeRoomToStop()
-	}
-	return r.Publisher.Publish(ctx, topic, event)
-}
-
-// reserveDiskSpace reserves the space again. It writes data only if the file system does not
-// support fallocate.
+// reserveDiskSpace reserves the space again.
 func (l Layout) reserveDiskSpace() error {
-	f, err := os.OpenFile(l.reservedSpaceFile(), os.O_CREATE|os.O_WRONLY, 0o600)
+	return errors.Join(reserve(l.reservedSpaceFile(), startSpace+stopSpace), reserve(l.reservedStateFile(), statusSpace))
+}
+
+// reserve writes data only if the file system does not support fallocate.
+func reserve(path string, size int64) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	err = unix.Fallocate(int(f.Fd()), 0, 0, startSpace+stopSpace)
+	err = unix.Fallocate(int(f.Fd()), 0, 0, size)
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		_, err = f.Write(make([]byte, startSpace+stopSpace))
+		_, err = f.Write(make([]byte, size))
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("reserve disk space: %w", err)

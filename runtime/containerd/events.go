@@ -33,10 +33,11 @@ type eventSub struct {
 	cut chan struct{}
 }
 
-func newEventHub(cri criService) *eventHub {
+// newEventHub returns a hub that also calls stopped whenever a container or a sandbox has stopped.
+func newEventHub(cri criService, stopped func()) *eventHub {
 	h := &eventHub{subs: map[*eventSub]struct{}{}, closed: make(chan struct{})}
 	// The call ends only when Send fails: at the first event after close, or never.
-	go cri.GetContainerEvents(&runtimeapi.GetEventsRequest{}, &eventStream{hub: h})
+	go cri.GetContainerEvents(&runtimeapi.GetEventsRequest{}, &eventStream{hub: h, stopped: stopped})
 	return h
 }
 
@@ -88,7 +89,8 @@ func (h *eventHub) subscribe(ctx context.Context, subscribed func(), handle func
 // eventStream implements the server side of GetContainerEvents without a network.
 type eventStream struct {
 	grpc.ServerStream
-	hub *eventHub
+	hub     *eventHub
+	stopped func()
 }
 
 func (s *eventStream) Send(e *runtimeapi.ContainerEventResponse) error {
@@ -96,6 +98,9 @@ func (s *eventStream) Send(e *runtimeapi.ContainerEventResponse) error {
 	case <-s.hub.closed:
 		return errHubClosed
 	default:
+		if e.ContainerEventType == runtimeapi.ContainerEventType_CONTAINER_STOPPED_EVENT {
+			s.stopped()
+		}
 		s.hub.publish(e)
 		return nil
 	}

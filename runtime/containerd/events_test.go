@@ -18,7 +18,7 @@ func (silentCRI) GetContainerEvents(*runtimeapi.GetEventsRequest, runtimeapi.Run
 }
 
 func TestEventHub(t *testing.T) {
-	h := newEventHub(silentCRI{})
+	h := newEventHub(silentCRI{}, func() {})
 	event := func(id string) *runtimeapi.ContainerEventResponse {
 		return &runtimeapi.ContainerEventResponse{ContainerId: id}
 	}

@@ -184,9 +184,26 @@ func (l Layout) removeDamagedID() error {
 	return os.Remove(path)
 }
 
-// criContainers returns the directory in which CRI saves the status of each container.
-func (l Layout) criContainers() string {
+// criRoot returns the directory that CRI is given for what it takes to be persistent. It uses the one with this name next
+// to its plugin's.
+func (l Layout) criRoot() string { return filepath.Join(l.State, "root", "io.containerd.grpc.v1.cri") }
+
+// criSandboxes returns the directory in which CRI keeps the files of each sandbox.
+func (l Layout) criSandboxes() string { return filepath.Join(l.criRoot(), "sandboxes") }
+
+// criContainers returns the directory in which CRI has one for each container, with a statusFile and maybe a volumesDir.
+func (l Layout) criContainers() string { return filepath.Join(l.criRoot(), "containers") }
+
+const statusFile, volumesDir = "status", "volumes"
+
+// containersOnDisk returns where criContainers would be by default, and was in earlier versions.
+func (l Layout) containersOnDisk() string {
 	return filepath.Join(l.Root, "io.containerd.grpc.v1.cri", "containers")
+}
+
+// runningStatus returns the statusFile of a container that was started. If CRI finds no task, it reports exit code 255.
+func runningStatus(since time.Time) []byte {
+	return fmt.Appendf(nil, `{"Version":"v1","CreatedAt":%d,"StartedAt":%[1]d}`, since.UnixNano())
 }
 
 // execPipes returns the directory in which CRI keeps the FIFOs of a container's processes.
@@ -290,7 +307,7 @@ type checkpoint struct {
 
 // readCheckpoint reads the checkpoint of a container. It returns an empty one if there is none.
 func (l Layout) readCheckpoint(containerID string) (*checkpoint, error) {
-	c := &checkpoint{path: filepath.Join(l.criContainers(), containerID, "status")}
+	c := &checkpoint{path: filepath.Join(l.criContainers(), containerID, statusFile)}
 	data, err := os.ReadFile(c.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, nil

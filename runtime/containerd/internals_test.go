@@ -242,7 +242,7 @@ func missing(t *testing.T, dir string, texts []string) []string {
 }
 
 func TestCheckpoint(t *testing.T) {
-	l := Layout{Root: t.TempDir()}
+	l := Layout{State: t.TempDir()}
 	path := filepath.Join(l.criContainers(), "id", "status")
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)

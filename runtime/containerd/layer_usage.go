@@ -18,7 +18,7 @@ func (d *Daemon) measureLayer(ctx context.Context, s *runtimeapi.ContainerStats)
 	if s.WritableLayer == nil || id == "" {
 		return
 	}
-	volumes, _ := diskusage.Of(ctx, filepath.Join(d.cfg.criContainers(), id, "volumes"))
+	volumes, _ := diskusage.Of(ctx, filepath.Join(d.cfg.containersOnDisk(), id, volumesDir))
 	bytes, inodes := s.WritableLayer.GetUsedBytes().GetValue(), s.WritableLayer.GetInodesUsed().GetValue()
 	if now, err := d.services.client.SnapshotService(d.snapshotter).Usage(ctx, id); err == nil {
 		bytes, inodes, s.WritableLayer.Timestamp = uint64(now.Size), uint64(now.Inodes), time.Now().UnixNano()

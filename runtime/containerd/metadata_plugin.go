@@ -3,8 +3,7 @@ package containerd
 import (
 	"context"
 	"errors"
-	"io/fs"
-	"os"
+	"fmt"
 	"path/filepath"
 	"sync"
 
@@ -36,28 +35,42 @@ type metadataDB struct {
 }
 
 // registerMetadata registers db in place of containerd's own plugin.
-func registerMetadata(db *metadataDB, l Layout) {
+func registerMetadata(db *metadataDB, c *Config) {
 	registry.Register(&plugin.Registration{
 		Type: plugins.MetadataPlugin, ID: "bolt", Requires: []plugin.Type{plugins.ContentPlugin, plugins.EventPlugin, plugins.SnapshotPlugin},
 		InitFn: func(ic *plugin.InitContext) (any, error) {
 			blobs, errBlobs := ic.GetSingle(plugins.ContentPlugin)
 			publisher, errEvents := ic.GetSingle(plugins.EventPlugin)
 			found, errSnapshotters := ic.GetByType(plugins.SnapshotPlugin)
-			if err := errors.Join(errBlobs, errEvents, errSnapshotters, db.open(l)); err != nil {
+			if err := errors.Join(errBlobs, errEvents, errSnapshotters, db.open(c.Layout)); err != nil {
 				return nil, err
 			}
 			snapshotters := map[string]snapshots.Snapshotter{}
 			for name, s := range found {
 				snapshotters[name] = s.(snapshots.Snapshotter)
 			}
-			m := metadata.NewDB(db, blobs.(content.Store), snapshotters, metadata.WithEventsPublisher(publisher.(events.Publisher)))
-			err := m.Init(ic.Context)
-			if err == nil && db.copy.Loaded {
-				err = l.forgetRemovedContainers(ic.Context, m)
+			m := metadata.NewDB(db, blobs.(content.Store), snapshotters, metadata.WithEventsPublisher(volumeLinker{publisher.(events.Publisher), c.Layout}))
+			if err := m.Init(ic.Context); err != nil {
+				return nil, err
 			}
-			return m, err
+			return m, c.prepareStatuses(namespaces.WithNamespace(ic.Context, namespace), m)
 		},
 	})
+}
+
+// prepareStatuses brings the status files of containers up to date, before the plugins that load them start.
+func (c *Config) prepareStatuses(ctx context.Context, db *metadata.DB) error {
+	all, err := metadata.NewContainerStore(db).List(ctx, criContainerFilter)
+	if err != nil {
+		return err
+	}
+	if err := c.restoreStatuses(all); err != nil {
+		return fmt.Errorf("restore the statuses of containers: %w", err)
+	}
+	if err := recoverExitCodes(ctx, c.Layout, c.Logger); err != nil {
+		c.Logger.Warn("cannot recover the exit codes of containers that exited while skiff was down", "err", err)
+	}
+	return nil
 }
 
 func (m *metadataDB) open(l Layout) (err error) {
@@ -100,18 +113,8 @@ func (m *metadataDB) Update(change func(*bbolt.Tx) error) error {
 
 func (m *metadataDB) save() error { return m.copy.Save(m.DB) }
 
+// savePods is like save for changes that only concern pods.
+func (m *metadataDB) savePods() error { return m.copy.SavePacked(m.DB) }
+
 // Close saves and closes the database.
 func (m *metadataDB) Close() error { return errors.Join(m.save(), m.DB.Close(), m.copy.Close()) }
-
-// forgetRemovedContainers removes the containers whose removal a power cut has undone. Their directories are gone, and
-// CRI would neither load nor remove them.
-func (l Layout) forgetRemovedContainers(ctx context.Context, db *metadata.DB) error {
-	ctx, store := namespaces.WithNamespace(ctx, namespace), metadata.NewContainerStore(db)
-	all, err := store.List(ctx, criContainerFilter)
-	for _, c := range all {
-		if _, missing := os.Lstat(filepath.Join(l.criContainers(), c.ID)); errors.Is(missing, fs.ErrNotExist) {
-			err = errors.Join(err, store.Delete(ctx, c.ID))
-		}
-	}
-	return err
-}

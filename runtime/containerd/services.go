@@ -67,21 +67,26 @@ func (r *runtimeService) RunPodSandbox(ctx context.Context, req *runtimeapi.RunP
 	if s, err := r.d.sandbox(context.WithoutCancel(ctx), resp.PodSandboxId); err == nil {
 		_ = r.d.cfg.recordNetNS(s) // the next start tries again, and reports it
 	}
+	r.d.removeUnusedLayer(namespaces.WithNamespace(ctx, namespace), resp.PodSandboxId)
 	r.d.addResolver(context.WithoutCancel(ctx), resp.PodSandboxId, req.Config)
 	if r.d.HasOtherNetwork() { // its plugin may keep the address on disk, until the sandbox is stopped
-		_ = r.d.metadata.save() // CreateContainer tries again, and reports it
+		_ = r.d.metadata.savePods() // CreateContainer tries again, and reports it
 	}
 	return resp, nil
 }
 
 func (r *runtimeService) StopPodSandbox(ctx context.Context, req *runtimeapi.StopPodSandboxRequest) (*runtimeapi.StopPodSandboxResponse, error) {
-	r.d.cfg.makeRoomToStop()
 	defer r.d.cfg.forgetNetNS()
-	return call(ctx, req, r.d.services.cri.StopPodSandbox)
+	resp, err := call(ctx, req, r.d.services.cri.StopPodSandbox)
+	if err == nil {
+		r.d.removeStoppedFiles(namespaces.WithNamespace(ctx, namespace), req.PodSandboxId)
+	}
+	return resp, err
 }
 
 func (r *runtimeService) RemovePodSandbox(ctx context.Context, req *runtimeapi.RemovePodSandboxRequest) (*runtimeapi.RemovePodSandboxResponse, error) {
 	defer r.d.cfg.forgetNetNS()
+	defer r.d.removeOrphanedVolumes(ctx)
 	return call(ctx, req, r.d.services.cri.RemovePodSandbox)
 }
 
@@ -109,21 +114,25 @@ func (r *runtimeService) CreateContainer(ctx context.Context, req *runtimeapi.Cr
 		err = errgrpc.ToGRPC(r.d.applyOptions(namespaces.WithNamespace(ctx, namespace), resp.ContainerId, req.Config))
 	}
 	if err == nil { // after a power cut, the kubelet has to know that the container has run
-		err = errgrpc.ToGRPC(r.d.metadata.save())
+		err = errgrpc.ToGRPC(r.d.metadata.savePods())
 	}
 	return resp, err
 }
 
 func (r *runtimeService) StartContainer(ctx context.Context, req *runtimeapi.StartContainerRequest) (*runtimeapi.StartContainerResponse, error) {
-	return call(ctx, req, r.d.services.cri.StartContainer)
+	resp, err := call(ctx, req, r.d.services.cri.StartContainer)
+	if err != nil {
+		r.d.exits.notify() // CRI reports it as an exit, but without an event
+	}
+	return resp, err
 }
 
 func (r *runtimeService) StopContainer(ctx context.Context, req *runtimeapi.StopContainerRequest) (*runtimeapi.StopContainerResponse, error) {
-	r.d.cfg.makeRoomToStop()
 	return call(ctx, req, r.d.services.cri.StopContainer)
 }
 
 func (r *runtimeService) RemoveContainer(ctx context.Context, req *runtimeapi.RemoveContainerRequest) (*runtimeapi.RemoveContainerResponse, error) {
+	defer r.d.removeOrphanedVolumes(ctx)
 	return call(ctx, req, r.d.services.cri.RemoveContainer)
 }
 

@@ -12,9 +12,9 @@ import (
 	"skiff/runtime/containerd/tasks"
 )
 
-// registerTaskRuntime puts package tasks in front of containerd's task runtime. Other plugins find
-// that one by its ID, so its registration has to be replaced.
-func registerTaskRuntime(c *Config) {
+// adaptPlugins puts package tasks in front of containerd's task runtime, and gives CRI another directory. Other
+// plugins find these by their IDs, so their registrations have to be replaced.
+func adaptPlugins(c *Config) {
 	all := registry.Graph(func(*plugin.Registration) bool { return false })
 	registry.Reset()
 	for _, r := range all {
@@ -22,6 +22,12 @@ func registerTaskRuntime(c *Config) {
 			newShims := r.InitFn
 			r.Requires = append(slices.Clip(r.Requires), plugins.EventPlugin)
 			r.InitFn = func(ic *plugin.InitContext) (any, error) { return newTaskRuntime(ic, c, newShims) }
+		}
+		if initCRI := r.InitFn; r.Type == plugins.CRIServicePlugin && r.ID == "runtime" {
+			r.InitFn = func(ic *plugin.InitContext) (any, error) {
+				ic.Properties[plugins.PropertyRootDir] = c.criRoot()
+				return initCRI(ic)
+			}
 		}
 		registry.Register(&r)
 	}
@@ -43,6 +49,6 @@ func newTaskRuntime(ic *plugin.InitContext, c *Config, newShims func(*plugin.Ini
 	}
 	return tasks.New(ic.Context, tasks.Config{
 		Dir: c.monitoredBundles(), Monitor: c.Monitor, Runc: c.Runc, SystemRunc: c.SystemRunc, RuncRoot: c.runcRoot(), Namespace: namespace,
-		Events: roomMaker{publisher, c}, Logger: c.Logger,
+		Events: publisher, Logger: c.Logger,
 	}, shims)
 }

@@ -18,7 +18,7 @@ import (
 
 // format must be increased in a release whose data earlier releases cannot read. Format 2 added
 // encrypted Secrets. Format 3 added differences in the Raft log, and working copies of containerd's databases.
-// Format 4 added packed values in the state file.
+// Format 4 moved the statuses of containers into those, and packed values in the state file.
 const format = 4
 
 // Marker is the content of the file `version` in a data directory.
