@@ -31,7 +31,8 @@ const zeroAhead = 128 << 10
 // osFile syncs data and size, but not the timestamps.
 type osFile struct {
 	*os.File
-	// The file has size bytes. Those from initialized on have been allocated, but never written.
+	// The file has size bytes. Those from initialized on may never have been written. SEEK_HOLE cannot tell for an
+	// earlier process: it takes all that is in the page cache for data.
 	size, initialized int64
 	// end is that of the furthest write, and synced its value at the last sync.
 	end, synced int64
@@ -83,7 +84,6 @@ func openFile(path string, size int64) (File, error) {
 	}
 	o := &osFile{File: f}
 	o.size, _ = f.Seek(0, io.SeekEnd) // after an error, nothing is initialized
-	o.initialized, _ = f.Seek(0, unix.SEEK_HOLE)
 	return o, nil
 }
 
