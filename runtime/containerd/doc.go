@@ -13,7 +13,7 @@
 // # Directories
 //
 //	<data-dir>/containerd      images, snapshots, metadata (persistent)
-//	/run/skiff/<hash>/         task state, shim sockets, network namespaces (volatile)
+//	/run/skiff/<hash>/         working copies of the metadata, statuses, task state, shim sockets, network namespaces (volatile)
 //
 // <hash> is derived from the data directory's path, so instances with different data directories
 // share nothing.

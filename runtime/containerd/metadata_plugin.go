@@ -21,8 +21,8 @@ import (
 )
 
 // metadataDB is containerd's main database, as a working copy. A pod takes fifteen transactions to start, of which the
-// disk only needs the result: CreateContainer saves them. Other changes, such as those of images, are saved before
-// their transaction returns.
+// disk only needs the result: CreateContainer saves them, and exitSaver how a container has ended. Other changes,
+// such as those of images, are saved before their transaction returns.
 type metadataDB struct {
 	*bbolt.DB
 	copy *workingcopy.Copy

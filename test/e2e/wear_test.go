@@ -33,13 +33,13 @@ func TestWritesOfPods(t *testing.T) {
 		{"the start of a pod", func(round int) {
 			h.Kubectl("run", fmt.Sprint("pod-", round), "--image", host.BoxImage, "--", "sh", "-c", "trap exit TERM; sleep 1000 & wait")
 			h.Kubectl("wait", "--for=condition=Ready", fmt.Sprint("pod/pod-", round), "--timeout=60s")
-		}, host.DiskWrites{Bytes: 900 << 10, Flushes: 13}},
+		}, host.DiskWrites{Bytes: 560 << 10, Flushes: 8}},
 		{"the life of a namespace", func(int) {
 			h.Kubectl("apply", "-f", manifest)
 			h.Kubectl("wait", "-n", "tenant", "--for=condition=Complete", "job/job", "--timeout=60s")
 			h.Kubectl("wait", "-n", "tenant", "--for=condition=Available", "deployment/web", "--timeout=60s")
 			h.Kubectl("delete", "namespace", "tenant", "--timeout=60s")
-		}, host.DiskWrites{Bytes: 2900 << 10, Flushes: 130}},
+		}, host.DiskWrites{Bytes: 1800 << 10, Flushes: 120}},
 	} {
 		// Other tests sync all file systems, and the kernel commits its journal every five seconds. Both only add writes.
 		least := host.DiskWrites{Bytes: math.MaxInt64, Flushes: math.MaxInt64}

@@ -1,5 +1,6 @@
 // Package workingcopy lets a program use a copy of a bbolt database in memory, and saves any number of its transactions
-// to the database on disk as a single one. The file on disk is always a whole database, in a state that the copy has had.
+// to the database on disk as a single one. The file on disk is always a whole database, in a state that the copy has had,
+// and may have a later one as a diff; see SavePacked.
 //
 //	c, err := workingcopy.Open("/var/lib/x/meta.db", "/run/x/meta.db", options)
 //	db, err := bbolt.Open("/run/x/meta.db", 0o600, options)
