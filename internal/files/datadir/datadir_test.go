@@ -92,7 +92,7 @@ func TestMarker(t *testing.T) {
 	defer closed(t, d)
 	m := d.Marker()
 	b := filepath.Dir(dir)
-	if m.Node != "box" || m.Format != 3 || m.Skiff != version.Skiff || !slices.Equal(m.External, []string{filepath.Dir(b), b}) || m.Foreign != nil {
+	if m.Node != "box" || m.Format != 4 || m.Skiff != version.Skiff || !slices.Equal(m.External, []string{filepath.Dir(b), b}) || m.Foreign != nil {
 		t.Errorf("read back: %+v", m)
 	}
 	if after, err := os.Stat(filepath.Join(dir, "version")); err != nil || !os.SameFile(before, after) {
