@@ -40,7 +40,7 @@ func (p *proxier) watch(ctx context.Context) (stop func(), err error) {
 			s()
 		}
 	}
-	var synced []cache.InformerSynced
+	var synced []cache.DoneChecker
 	for _, w := range []struct {
 		what     string
 		informer cache.SharedIndexInformer
@@ -56,9 +56,9 @@ func (p *proxier) watch(ctx context.Context) (stop func(), err error) {
 			return nil, fmt.Errorf("watch %s: %w", w.what, err)
 		}
 		stops = append(stops, func() { _ = w.informer.RemoveEventHandler(registration) })
-		synced = append(synced, registration.HasSynced)
+		synced = append(synced, registration.HasSyncedChecker())
 	}
-	if !cache.WaitForCacheSync(ctx.Done(), synced...) {
+	if !cache.WaitFor(ctx, "", synced...) {
 		stop()
 		return nil, ctx.Err()
 	}

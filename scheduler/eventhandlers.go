@@ -50,7 +50,7 @@ func (s *Scheduler) watch(ctx context.Context) (stop func(), err error) {
 		_ = nodes.RemoveEventHandler(nodeHandler)
 		_ = pods.RemoveEventHandler(podHandler)
 	}
-	if !cache.WaitForCacheSync(ctx.Done(), nodeHandler.HasSynced, podHandler.HasSynced, s.framework.HasSynced) {
+	if !cache.WaitFor(ctx, "", append(s.framework.Caches(), nodeHandler.HasSyncedChecker(), podHandler.HasSyncedChecker())...) {
 		stop()
 		return nil, ctx.Err()
 	}

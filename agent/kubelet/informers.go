@@ -36,7 +36,7 @@ func (k *Kubelet) watchPods(ctx context.Context) error {
 		defer static.close()
 	}
 	// Orphans can be removed and mirror pods checked only when all pods are known.
-	if !cache.WaitForCacheSync(ctx.Done(), reg.HasSynced, k.deps.Services.HasSynced) {
+	if !cache.WaitFor(ctx, "", reg.HasSyncedChecker(), k.deps.Services.HasSyncedChecker()) {
 		return ctx.Err()
 	}
 	k.pods.SourcesReady()

@@ -133,7 +133,7 @@ func (o *Overlay) Run(ctx context.Context, ready func()) error {
 		return fmt.Errorf("watch nodes: %w", err)
 	}
 	defer func() { _ = o.nodes.RemoveEventHandler(registration) }()
-	if !cache.WaitForCacheSync(ctx.Done(), registration.HasSynced) {
+	if !cache.WaitFor(ctx, "", registration.HasSyncedChecker()) {
 		return nil
 	}
 	return o.loop(ctx, events, ready)

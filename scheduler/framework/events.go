@@ -1,6 +1,9 @@
 package framework
 
-import corev1 "k8s.io/api/core/v1"
+import (
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/tools/cache"
+)
 
 // ActionType is a kind of change that may make a pod schedulable.
 type ActionType uint32
@@ -79,5 +82,5 @@ type ObserverPlugin interface {
 // synced.
 type InformedPlugin interface {
 	Plugin
-	HasSynced() bool
+	Caches() []cache.DoneChecker
 }

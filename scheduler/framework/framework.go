@@ -8,6 +8,7 @@ import (
 	"weak"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/tools/cache"
 )
 
 // Weighted is a plugin with the weight of its score.
@@ -140,14 +141,12 @@ func (f *Framework) Observe(ev ClusterEvent) {
 	}
 }
 
-// HasSynced reports whether the plugins' informers have synced.
-func (f *Framework) HasSynced() bool {
+// Caches returns what tells when the plugins' informers have synced.
+func (f *Framework) Caches() (all []cache.DoneChecker) {
 	for _, p := range plugins[InformedPlugin](f.list) {
-		if !p.HasSynced() {
-			return false
-		}
+		all = append(all, p.Caches()...)
 	}
-	return true
+	return all
 }
 
 // PreFilter runs the PreFilter plugins. If the returned set is not nil, only the nodes in it can be

@@ -38,21 +38,21 @@ type Plugin struct {
 	client    kubernetes.Interface
 	recorder  Recorder
 	budgets   policylisters.PodDisruptionBudgetLister
-	synced    cache.InformerSynced
+	synced    cache.DoneChecker
 	framework *framework.Framework
 }
 
 // New returns the plugin, which deletes pods with client and writes events with recorder.
 func New(client kubernetes.Interface, informers informers.Factory, recorder Recorder) *Plugin {
 	budgets := informers.PodDisruptionBudgets()
-	return &Plugin{client: client, recorder: recorder, budgets: budgets.Lister(), synced: budgets.Informer().HasSynced}
+	return &Plugin{client: client, recorder: recorder, budgets: budgets.Lister(), synced: budgets.Informer().HasSyncedChecker()}
 }
 
 // Name implements framework.Plugin.
 func (*Plugin) Name() string { return "DefaultPreemption" }
 
-// HasSynced implements framework.InformedPlugin.
-func (p *Plugin) HasSynced() bool { return p.synced() }
+// Caches implements framework.InformedPlugin.
+func (p *Plugin) Caches() []cache.DoneChecker { return []cache.DoneChecker{p.synced} }
 
 // SetFramework implements framework.FrameworkPlugin.
 func (p *Plugin) SetFramework(f *framework.Framework) { p.framework = f }

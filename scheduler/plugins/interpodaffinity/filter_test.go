@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
+	"k8s.io/client-go/tools/cache"
 
 	"skiff/internal/kube/informers"
 	test "skiff/scheduler/framework/frameworktest"
@@ -30,7 +31,7 @@ func plugin(t *testing.T) Plugin {
 	factory.Start(ctx)
 	factory.WaitForCacheSync(ctx)
 	t.Cleanup(func() { cancel(); factory.Shutdown() })
-	if !p.HasSynced() {
+	if !cache.WaitFor(ctx, "", p.Caches()...) {
 		t.Fatal("the plugin's informer has not synced")
 	}
 	return p

@@ -19,7 +19,7 @@ const name = "InterPodAffinity"
 // Plugin is the InterPodAffinity plugin.
 type Plugin struct {
 	namespaces corelisters.NamespaceLister
-	synced     cache.InformerSynced
+	synced     cache.DoneChecker
 	sums       *sums
 }
 
@@ -54,14 +54,14 @@ func (p Plugin) ownTerms(affinity, antiAffinity []framework.AffinityTerm) (terms
 // New returns the plugin, which reads namespace labels from informers.
 func New(informers informers.Factory) Plugin {
 	namespaces := informers.Namespaces()
-	return Plugin{namespaces.Lister(), namespaces.Informer().HasSynced, &sums{}}
+	return Plugin{namespaces.Lister(), namespaces.Informer().HasSyncedChecker(), &sums{}}
 }
 
 // Name implements framework.Plugin.
 func (Plugin) Name() string { return name }
 
-// HasSynced implements framework.InformedPlugin.
-func (p Plugin) HasSynced() bool { return p.synced() }
+// Caches implements framework.InformedPlugin.
+func (p Plugin) Caches() []cache.DoneChecker { return []cache.DoneChecker{p.synced} }
 
 // resolve replaces the terms' namespace selectors by namespace names, so that matching does not
 // need the labels of each pod's namespace.

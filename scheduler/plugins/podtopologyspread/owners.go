@@ -20,7 +20,7 @@ type owners struct {
 	controllers  corelisters.ReplicationControllerLister
 	replicaSets  appslisters.ReplicaSetLister
 	statefulSets appslisters.StatefulSetLister
-	synced       []cache.InformerSynced
+	synced       []cache.DoneChecker
 }
 
 func newOwners(f informers.Factory) owners {
@@ -29,20 +29,11 @@ func newOwners(f informers.Factory) owners {
 	return owners{
 		services: services.Lister(), controllers: controllers.Lister(),
 		replicaSets: replicaSets.Lister(), statefulSets: statefulSets.Lister(),
-		synced: []cache.InformerSynced{
-			services.Informer().HasSynced, controllers.Informer().HasSynced,
-			replicaSets.Informer().HasSynced, statefulSets.Informer().HasSynced,
+		synced: []cache.DoneChecker{
+			services.Informer().HasSyncedChecker(), controllers.Informer().HasSyncedChecker(),
+			replicaSets.Informer().HasSyncedChecker(), statefulSets.Informer().HasSyncedChecker(),
 		},
 	}
-}
-
-func (o owners) hasSynced() bool {
-	for _, synced := range o.synced {
-		if !synced() {
-			return false
-		}
-	}
-	return true
 }
 
 // selector returns a selector for the pods that have the same services and controller as pod. It is

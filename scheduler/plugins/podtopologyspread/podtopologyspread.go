@@ -9,6 +9,7 @@ package podtopologyspread
 
 import (
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/tools/cache"
 
 	"skiff/internal/kube/informers"
 	"skiff/scheduler/framework"
@@ -38,8 +39,8 @@ func New(informers informers.Factory) Plugin {
 // Name implements framework.Plugin.
 func (Plugin) Name() string { return name }
 
-// HasSynced implements framework.InformedPlugin.
-func (p Plugin) HasSynced() bool { return p.owners.hasSynced() }
+// Caches implements framework.InformedPlugin.
+func (p Plugin) Caches() []cache.DoneChecker { return p.owners.synced }
 
 // constraints returns the pod's constraints with this action, or the defaults if the pod has no
 // constraints at all. own reports whether they are the pod's own.

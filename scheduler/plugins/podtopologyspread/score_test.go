@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
+	"k8s.io/client-go/tools/cache"
 
 	"skiff/internal/kube/informers"
 	test "skiff/scheduler/framework/frameworktest"
@@ -24,7 +25,7 @@ func knowing(t *testing.T, objects ...runtime.Object) Plugin {
 	factory.Start(ctx)
 	factory.WaitForCacheSync(ctx)
 	t.Cleanup(func() { cancel(); factory.Shutdown() })
-	if !p.HasSynced() {
+	if !cache.WaitFor(ctx, "", p.Caches()...) {
 		t.Fatal("the plugin's informers have not synced")
 	}
 	return p

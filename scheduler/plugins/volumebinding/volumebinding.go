@@ -35,7 +35,7 @@ type Plugin struct {
 	volumes cache.Indexer
 	classes storagelisters.StorageClassLister
 	nodes   corelisters.NodeLister
-	synced  []cache.InformerSynced
+	synced  []cache.DoneChecker
 
 	reserved reservations
 	waiters  waiters
@@ -48,17 +48,15 @@ func New(client kubernetes.Interface, f informers.Factory, csi *framework.CSI) *
 	return &Plugin{
 		client: client, csi: csi,
 		claims: claims.Lister(), volumes: vols.Informer().GetIndexer(), classes: classes.Lister(), nodes: f.Nodes().Lister(),
-		synced: []cache.InformerSynced{claims.Informer().HasSynced, vols.Informer().HasSynced, classes.Informer().HasSynced},
+		synced: []cache.DoneChecker{claims.Informer().HasSyncedChecker(), vols.Informer().HasSyncedChecker(), classes.Informer().HasSyncedChecker()},
 	}
 }
 
 // Name implements framework.Plugin.
 func (*Plugin) Name() string { return "VolumeBinding" }
 
-// HasSynced implements framework.InformedPlugin.
-func (p *Plugin) HasSynced() bool {
-	return !slices.ContainsFunc(p.synced, func(synced cache.InformerSynced) bool { return !synced() })
-}
+// Caches implements framework.InformedPlugin.
+func (p *Plugin) Caches() []cache.DoneChecker { return p.synced }
 
 const stateKey = "VolumeBinding"
 

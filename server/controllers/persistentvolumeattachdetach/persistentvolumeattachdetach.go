@@ -166,7 +166,7 @@ func (r *reconciler) watchAttachments(ctx context.Context, f informers.Factory, 
 	}
 	defer drivers.Informer().RemoveEventHandler(driverReg)
 	startInformers(ctx)
-	if !cache.WaitForCacheSync(ctx.Done(), reg.HasSynced, driverReg.HasSynced) {
+	if !cache.WaitFor(ctx, "", reg.HasSyncedChecker(), driverReg.HasSyncedChecker()) {
 		return nil
 	}
 	r.mu.Lock()
