@@ -61,6 +61,8 @@ type Config struct {
 	// Runc, Monitor and Shim are the absolute paths of the executables. Runc and Shim must exist as
 	// long as any container that a shim has started with them.
 	Runc, Monitor, Shim string
+	// StageShim creates Shim. Most nodes never run it.
+	StageShim func() (string, error)
 	// SystemRunc means that Runc lacks the patches in runtime/runc.
 	SystemRunc bool
 	Pause      PauseImage

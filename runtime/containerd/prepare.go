@@ -18,7 +18,7 @@ import (
 // configuration. It removes executables of earlier versions that are no longer in use.
 func Prepare(dataDir string, log *slog.Logger) (Config, error) {
 	binDir := filepath.Join(dataDir, "bin")
-	dir, err := programs.Stage(binDir, programs.Runc, programs.Monitor, programs.Shim, programs.CNI)
+	dir, err := programs.Stage(binDir, programs.Runc, programs.Monitor, programs.CNI)
 	if err != nil {
 		return Config{}, fmt.Errorf("extract the embedded executables: %w", err)
 	}
@@ -44,6 +44,7 @@ func Prepare(dataDir string, log *slog.Logger) (Config, error) {
 		SystemRunc: programs.External(programs.Runc),
 		Monitor:    filepath.Join(dir, programs.Monitor),
 		Shim:       filepath.Join(dir, programs.Shim),
+		StageShim:  programs.OnDemand(dataDir, programs.Shim),
 		Pause:      PauseImage{Name: pause.Name, Digest: pause.Digest, Archive: pause.Archive},
 		Runtimes:   runtimes,
 		CNIBinDirs: []string{dir, "/opt/cni/bin"},

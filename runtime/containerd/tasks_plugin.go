@@ -49,6 +49,6 @@ func newTaskRuntime(ic *plugin.InitContext, c *Config, newShims func(*plugin.Ini
 	}
 	return tasks.New(ic.Context, tasks.Config{
 		Dir: c.monitoredBundles(), Monitor: c.Monitor, Runc: c.Runc, SystemRunc: c.SystemRunc, RuncRoot: c.runcRoot(), Namespace: namespace,
-		Events: publisher, Logger: c.Logger,
+		Events: publisher, StageShim: c.StageShim, Logger: c.Logger,
 	}, shims)
 }

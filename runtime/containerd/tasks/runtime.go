@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"sync/atomic"
 
 	apievents "github.com/containerd/containerd/api/events"
+	apitypes "github.com/containerd/containerd/api/types"
 	"github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/containerd/v2/core/events"
 	"github.com/containerd/containerd/v2/core/runtime"
@@ -20,6 +22,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/typeurl/v2"
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"github.com/opencontainers/runtime-spec/specs-go/features"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/singleflight"
 	"k8s.io/utils/lru"
@@ -31,6 +34,8 @@ type Config struct {
 	Dir string
 	// Monitor and Runc are executables.
 	Monitor, Runc string
+	// StageShim creates the executable of the shim for runc. It is called each time before a shim may run.
+	StageShim func() (string, error)
 	// SystemRunc means that Runc lacks the patches in runtime/runc.
 	SystemRunc bool
 	// RuncRoot is the option Root of the runtime whose tasks need no shim.
@@ -137,8 +142,11 @@ func (r *Runtime) find(ctx context.Context, id string) task {
 
 // Create implements runtime.PlatformRuntime.
 func (r *Runtime) Create(ctx context.Context, id string, opts runtime.CreateOpts) (runtime.Task, error) {
-	runc := runcOptions(opts)
+	runc := runcOptions(opts.TaskOptions, opts.RuntimeOptions)
 	if !r.isCRI(ctx) || runc.GetRoot() != r.cfg.RuncRoot || opts.Checkpoint != "" || !usesFIFOs(opts.IO) {
+		if _, err := r.cfg.StageShim(); err != nil {
+			return nil, err
+		}
 		return r.Shims.Create(ctx, id, opts)
 	}
 	if err := identifiers.Validate(id); err != nil {
@@ -162,9 +170,29 @@ func (r *Runtime) Create(ctx context.Context, id string, opts runtime.CreateOpts
 	return t, nil
 }
 
-// runcOptions returns the options of a task, or nil if it is not for runc.
-func runcOptions(opts runtime.CreateOpts) *options.Options {
-	for _, encoded := range []typeurl.Any{opts.TaskOptions, opts.RuntimeOptions} {
+// PluginInfo implements Shims. CRI asks at each start, and the shim would only pass on what runc says.
+func (r *Runtime) PluginInfo(ctx context.Context, request any) (any, error) {
+	if req, _ := request.(*apitypes.RuntimeRequest); runcOptions(req.GetOptions()).GetRoot() != r.cfg.RuncRoot {
+		if _, err := r.cfg.StageShim(); err != nil {
+			return nil, err
+		}
+		return r.Shims.PluginInfo(ctx, request)
+	}
+	var supported features.Features
+	out, err := runcCommand(ctx, r.cfg.Runc, "features").Output()
+	if err == nil {
+		err = json.Unmarshal(out, &supported)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("get the features of runc: %w", err)
+	}
+	encoded, err := typeurl.MarshalAnyToProto(&supported)
+	return &apitypes.RuntimeInfo{Features: encoded}, err
+}
+
+// runcOptions returns the first options that are set, or nil if they are not for runc.
+func runcOptions(candidates ...typeurl.Any) *options.Options {
+	for _, encoded := range candidates {
 		if encoded != nil && encoded.GetValue() != nil {
 			decoded, _ := typeurl.UnmarshalAny(encoded) // another runtime's type may be unknown
 			o, _ := decoded.(*options.Options)

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	apitypes "github.com/containerd/containerd/api/types"
 	"github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/containerd/v2/core/events"
 	"github.com/containerd/containerd/v2/core/runtime"
@@ -23,12 +24,14 @@ import (
 	"github.com/containerd/fifo"
 	"github.com/containerd/typeurl/v2"
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"github.com/opencontainers/runtime-spec/specs-go/features"
 )
 
 // fakeRunc needs no root. It records its calls, and runs the file command in place of a container's process.
 const fakeRunc = `#!/bin/sh
 dir=$(dirname "$0")
 if [ "$1" = compile-seccomp ]; then echo compile >>"$dir/calls"; grep -q ERRNO && printf filter; exit; fi
+if [ "$1" = features ]; then echo '{"mountOptions":["rro"]}'; exit; fi
 shift 4
 if [ "$1" != --log ]; then echo "$1" >>"$dir/calls"; exit; fi
 echo "$3" >>"$dir/calls"
@@ -48,6 +51,7 @@ func (fakeShims) Create(context.Context, string, runtime.CreateOpts) (runtime.Ta
 	return nil, errShims
 }
 func (fakeShims) Get(context.Context, string) (runtime.Task, error)   { return nil, errShims }
+func (fakeShims) PluginInfo(context.Context, any) (any, error)        { return nil, errShims }
 func (fakeShims) Tasks(context.Context, bool) ([]runtime.Task, error) { return nil, nil }
 
 // fixture is a Runtime with the real monitor.
@@ -56,6 +60,8 @@ type fixture struct {
 	t   *testing.T
 	ctx context.Context
 	dir string
+
+	shimStaged bool
 
 	eventsMu sync.Mutex
 	topics   []string
@@ -73,6 +79,7 @@ func (f *fixture) restart() {
 	f.Runtime, err = New(f.ctx, Config{
 		Dir: filepath.Join(f.dir, "tasks"), Monitor: filepath.Join(f.dir, "monitor"), Runc: filepath.Join(f.dir, "runc"),
 		RuncRoot: "/own", Namespace: "k8s.io", Events: f, Logger: slog.New(slog.DiscardHandler),
+		StageShim: func() (string, error) { f.shimStaged = true; return "", nil },
 	}, fakeShims{})
 	f.must(err)
 }
@@ -308,13 +315,36 @@ func TestOtherTasksUseShims(t *testing.T) {
 		change(&opts)
 		_, err := f.Create(f.ctx, "web", opts)
 		f.fails(name, err, errShims)
+		if !f.shimStaged {
+			t.Errorf("%s: the shim was not extracted", name)
+		}
+		f.shimStaged = false
 	}
-	f.create("web", "true")
+	if f.create("web", "true"); f.shimStaged {
+		t.Error("the shim was extracted for a container that does not need it")
+	}
 	other := namespaces.WithNamespace(f.ctx, "default")
 	_, err := f.Create(other, "web", f.options(containerSpec(), runtime.IO{}))
 	f.fails("creation in another namespace", err, errShims)
 	_, err = f.Get(other, "web")
 	f.fails("the same ID in another namespace", err, errShims)
+}
+
+func TestFeatures(t *testing.T) {
+	f := newFixture(t)
+	own, err := typeurl.MarshalAnyToProto(&options.Options{Root: "/own"})
+	f.must(err)
+	info, err := f.PluginInfo(f.ctx, &apitypes.RuntimeRequest{Options: own})
+	f.must(err)
+	var got features.Features
+	f.must(typeurl.UnmarshalTo(info.(*apitypes.RuntimeInfo).Features, &got))
+	if !slices.Equal(got.MountOptions, []string{"rro"}) || f.shimStaged {
+		t.Errorf("the features are %+v, shim extracted: %v", got, f.shimStaged)
+	}
+	_, err = f.PluginInfo(f.ctx, &apitypes.RuntimeRequest{RuntimePath: "/kata"})
+	if f.fails("another runtime", err, errShims); !f.shimStaged {
+		t.Error("the shim was not extracted for another runtime")
+	}
 }
 
 func TestPrecompile(t *testing.T) {
