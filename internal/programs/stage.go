@@ -13,15 +13,10 @@ import (
 	"strings"
 	"syscall"
 
-	"golang.org/x/sync/errgroup"
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"skiff/internal/files/rmtree"
 )
-
-// maxParallel limits the executables that are extracted in parallel. Each needs about 10 MB,
-// see decompress.
-const maxParallel = 2
 
 // Stage ensures that the named executables exist in a subdirectory of binDir for this build, and
 // returns that directory. For a file that has not changed since it was verified, this costs one
@@ -55,21 +50,20 @@ func (s *source) stage(binDir string, names ...string) (string, error) {
 		return "", err
 	}
 	rec := loadVerified(dir)
-	var g errgroup.Group
-	g.SetLimit(maxParallel)
+	// One at a time: the rest of a first start needs the other CPUs, and each takes about 10 MB, see decompress.
 	for _, name := range names {
 		e, err := m.find(name)
 		if err != nil {
-			return "", errors.Join(err, g.Wait())
+			return "", err
 		}
 		if e.Path != "" {
-			g.Go(func() error { return link(dir, e) })
+			err = link(dir, e)
 		} else if !rec.isVerified(e) {
-			g.Go(func() error { return s.stageOne(dir, e, rec) })
+			err = s.stageOne(dir, e, rec)
 		}
-	}
-	if err := g.Wait(); err != nil {
-		return "", err
+		if err != nil {
+			return "", err
+		}
 	}
 	return dir, rec.save()
 }

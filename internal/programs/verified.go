@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 
 	"skiff/internal/files/atomicfile"
 )
@@ -25,11 +24,10 @@ type fileState struct {
 	Boot string `json:"boot,omitempty"`
 }
 
-// verifiedFiles records which files are intact. It is safe for concurrent use.
+// verifiedFiles records which files are intact.
 type verifiedFiles struct {
 	dir, boot string
 
-	mu      sync.Mutex
 	files   map[string]fileState
 	changed bool
 }
@@ -56,8 +54,6 @@ func (v *verifiedFiles) isVerified(e Entry) bool {
 	if err != nil || now.Size != e.Size {
 		return false
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
 	old := v.files[e.Name]
 	return old.same(now) && (old.Boot == "" || old.Boot == v.boot)
 }
@@ -68,8 +64,6 @@ func (v *verifiedFiles) add(e Entry) error {
 	if err != nil {
 		return err
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
 	if old := v.files[e.Name]; !old.same(now) || old.Boot == v.boot {
 		now.Boot = v.boot
 	}
