@@ -61,13 +61,9 @@ func (p *parser) pools(flag string) loadbalancer.Pools {
 func (p *parser) nodeName() string { return strings.ToLower(p.String("node-name")) }
 
 // left returns the names of the flags that are not set.
-func (p *parser) left() (names []string) {
-	for _, name := range flagNames(p.Command.Flags) {
-		if !p.IsSet(name) {
-			names = append(names, name)
-		}
-	}
-	return names
+func (p *parser) left() []string {
+	set := p.FlagNames() // IsSet would go through all flags for each of them
+	return slices.DeleteFunc(flagNames(p.Command.Flags), func(name string) bool { return slices.Contains(set, name) })
 }
 
 // flags returns the values of all flags, except for secrets.

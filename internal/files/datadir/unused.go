@@ -13,12 +13,11 @@ import (
 // CheckDisks returns a mounts.MissingError if the disk with the data directory is missing, or one with a folder in it
 // that a start needs. Otherwise, a box would start a new, empty cluster below the mount point.
 func CheckDisks(dir string) error {
+	var paths []string
 	for _, name := range needed {
-		if err := mounts.CheckPresent(filepath.Join(dir, name)); err != nil {
-			return err
-		}
+		paths = append(paths, filepath.Join(dir, name))
 	}
-	return nil
+	return mounts.CheckPresent(paths...)
 }
 
 // Folders returns the data directory and the folders in it that Skiff uses, any of which may be on a disk of its own.

@@ -33,12 +33,18 @@ func (e *MissingError) Error() string {
 	return fmt.Sprintf("the disk for %s is not mounted at %s: mount it or, if it is gone for good, %s", e.Path, e.Point, forget)
 }
 
-// CheckPresent returns a MissingError if writing to path, which need not exist, would write to another disk than the
-// intended one: if path leads through a symbolic link without a target, or through a mount point at which nothing is
+// CheckPresent returns a MissingError if writing to one of the paths, which need not exist, would write to another disk than the
+// intended one: if it leads through a symbolic link without a target, or through a mount point at which nothing is
 // mounted. Mount points are those in /etc/fstab, those of the administrator's systemd mount units, and those that
 // Remember has seen. It triggers automounts on the way, and touches no other mount.
-func CheckPresent(path string) error {
-	return newBox("/etc", list).check(path)
+func CheckPresent(paths ...string) error {
+	b := newBox("/etc", list)
+	for _, path := range paths {
+		if err := b.check(path); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func list() ([]*mountinfo.Info, error) {

@@ -105,10 +105,11 @@ func createInotify() error {
 	if err != nil {
 		return fmt.Errorf("create an inotify instance: %w", err)
 	}
-	defer unix.Close(fd)
 	if _, err := unix.InotifyAddWatch(fd, "/", unix.IN_DELETE_SELF); err != nil {
+		unix.Close(fd)
 		return fmt.Errorf("create an inotify watch: %w", err)
 	}
+	go unix.Close(fd) // the kernel takes up to 20 ms to remove a watch
 	return nil
 }
 
