@@ -80,7 +80,7 @@ func (c *call) openEvents(ctx context.Context, s *stream, opts *listOptions) (er
 	}
 	s.events, err = c.endpoint.store.Watch(ctx, registry.WatchOptions{
 		Namespace: c.info.Namespace, Selector: opts.selector, ResourceVersion: opts.ResourceVersion,
-		SendInitialEvents: initial, Bookmarks: opts.AllowWatchBookmarks,
+		SendInitialEvents: initial, Bookmarks: opts.AllowWatchBookmarks, Quiet: c.isOwnInformer(opts),
 	})
 	if err != nil || !initial {
 		return err
@@ -104,13 +104,18 @@ func (c *call) openEvents(ctx context.Context, s *stream, opts *listOptions) (er
 	return nil
 }
 
+// isOwnInformer reports whether a watch is that of an informer in this process. Informers ask for a timeout and for
+// bookmarks in case their connection dies, and these have none.
+func (c *call) isOwnInformer(opts *listOptions) bool {
+	return !c.remote && opts.AllowWatchBookmarks && opts.TimeoutSeconds != nil && *opts.TimeoutSeconds >= 5*60
+}
+
 func (c *call) watchTime(opts listOptions) time.Duration {
+	// If they watched anew during a burst of work, their objects would keep the pages of that burst in use.
+	if c.isOwnInformer(&opts) {
+		return 100 * 365 * 24 * time.Hour
+	}
 	if t := opts.TimeoutSeconds; t != nil && *t > 0 {
-		// Informers set a timeout in case their connection dies, and those of this process have none. If they watched anew
-		// during a burst of work, their objects would keep the pages of that burst in use.
-		if !c.remote && opts.AllowWatchBookmarks && *t >= 5*60 {
-			return 100 * 365 * 24 * time.Hour
-		}
 		return seconds.Duration(*t)
 	}
 	return watchTimeout + rand.N(watchTimeout)

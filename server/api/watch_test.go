@@ -266,6 +266,38 @@ func TestBookmarks(t *testing.T) {
 	})
 }
 
+// TestOwnInformersSleep checks that changes of other resources do not wake the informers in the server's process.
+func TestOwnInformersSleep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := mvcc.NewStore()
+		defer st.Close()
+		srv, err := api.New(api.Config{Store: st, Resources: testResources(), Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer srv.Shutdown()
+		c := kubernetes.NewForConfigOrDie(apiclient.InProcess(srv, &user.DefaultInfo{Name: "test"}))
+		w, err := c.CoreV1().ConfigMaps("").Watch(t.Context(), metav1.ListOptions{
+			AllowWatchBookmarks: true, TimeoutSeconds: new(int64(300)), SendInitialEvents: new(true), ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer w.Stop()
+		if e := <-w.ResultChan(); e.Type != watch.Bookmark {
+			t.Fatalf("the initial events end with %s %v", e.Type, e.Object)
+		}
+		if _, err := c.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "n"}}, metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case e := <-w.ResultChan():
+			t.Errorf("got %s %v", e.Type, e.Object)
+		case <-time.After(24 * time.Hour):
+		}
+	})
+}
+
 func TestWatchTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := mvcc.NewStore()

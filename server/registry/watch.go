@@ -23,6 +23,8 @@ type WatchOptions struct {
 	SendInitialEvents bool
 	// Bookmarks enables bookmark events.
 	Bookmarks bool
+	// Quiet leaves out the periodic ones, which only help a client that has to resume its watch.
+	Quiet bool
 }
 
 // WatchEvent is one event of a watch. View is nil for bookmarks.
@@ -47,7 +49,8 @@ type Watch struct {
 	bookmarks bool
 	replaced  bool  // all events from the resource's lifetime have been returned
 	told      int64 // the last revision that was sent to the client
-	due       time.Time
+	// due is the time of the next periodic bookmark, zero if there are none.
+	due time.Time
 }
 
 // Watch starts a watch. It also returns the errors that clients get as an event of the stream,
@@ -91,7 +94,10 @@ func (s *Store) Watch(ctx context.Context, opts WatchOptions) (*Watch, error) {
 	if err != nil {
 		return nil, s.apiError(err, "")
 	}
-	w.start, w.told, w.due = version, version, s.reg.now().Add(bookmarkInterval)
+	w.start, w.told = version, version
+	if opts.Bookmarks && !opts.Quiet {
+		w.due = s.reg.now().Add(bookmarkInterval)
+	}
 	return w, nil
 }
 
@@ -109,12 +115,7 @@ func (w *Watch) Initial() (all, largest int64) {
 func (w *Watch) Close() { w.cursor.Close() }
 
 // Due returns when Poll must be called even if there are no events. Zero means never.
-func (w *Watch) Due() time.Time {
-	if !w.bookmarks {
-		return time.Time{}
-	}
-	return w.due
-}
+func (w *Watch) Due() time.Time { return w.due }
 
 // Poll appends the next events to dst. If there are none, it returns dst and a channel that is
 // closed when there may be new events.
@@ -133,7 +134,8 @@ func (w *Watch) Poll(dst []WatchEvent) ([]WatchEvent, <-chan struct{}, error) {
 				return dst, nil, apierrors.NewInternalError(err)
 			}
 		}
-		if len(dst) == n && w.bookmarks && !w.s.reg.now().Before(w.due) {
+		if len(dst) == n && !w.due.IsZero() && !w.s.reg.now().Before(w.due) {
+			w.due = w.s.reg.now().Add(bookmarkInterval)
 			dst = w.bookmark(dst)
 		}
 		if len(dst) == n && wake != nil {
@@ -182,7 +184,6 @@ func (w *Watch) LastBookmark(dst []WatchEvent) []WatchEvent {
 
 // bookmark appends a bookmark if there is progress to report.
 func (w *Watch) bookmark(dst []WatchEvent) []WatchEvent {
-	w.due = w.s.reg.now().Add(bookmarkInterval)
 	progress := w.cursor.Progress()
 	if progress <= w.told {
 		return dst
