@@ -106,7 +106,7 @@ func (p *proxier) run(ctx context.Context, ready func()) error {
 	defer stop()
 	p.resetUntilDone(ctx)
 	ready()
-	check := time.NewTicker(checkEvery)
+	check := time.NewTimer(chans.UntilTick(checkEvery))
 	defer check.Stop()
 	for {
 		var err error
@@ -114,6 +114,7 @@ func (p *proxier) run(ctx context.Context, ready func()) error {
 		case <-p.wake:
 			err = p.sync()
 		case <-check.C:
+			check.Reset(chans.UntilTick(checkEvery))
 			err = p.dataplane.Check()
 		case <-ctx.Done():
 			return nil

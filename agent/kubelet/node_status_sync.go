@@ -129,7 +129,7 @@ func (s *nodeStatusSync) sync(ctx context.Context) time.Duration {
 	if m.deps.ImagesChanged == nil || due {
 		s.changed = m.images.refresh(ctx) || s.changed
 	}
-	wait := checkPeriod
+	wait := chans.UntilTick(checkPeriod)
 	if s.changed || due {
 		written, err := m.writeStatus(ctx, due)
 		if err == nil && s.failures > 0 && m.recovered != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"skiff/internal/chans"
 	"skiff/runtime/cni"
 )
 
@@ -18,14 +19,7 @@ func (n *Node) maintainAntiSpoofing(ctx context.Context) {
 		log.Warn("pods of this node can spoof the addresses of others", "err", err)
 		return
 	}
-	check := time.NewTicker(guardEvery)
-	defer check.Stop()
-	for failed := false; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-check.C:
-		}
+	for failed := false; chans.Sleep(ctx, chans.UntilTick(guardEvery)); {
 		there, err := cfg.HasAntiSpoofing()
 		if err == nil && !there {
 			log.Warn("anti-spoofing rules are missing, restoring them")

@@ -34,3 +34,10 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return false
 	}
 }
+
+// UntilTick returns the time until the clock next shows a multiple of period. Periodic checks that wait for this share one
+// wake-up of the process, which costs more than most of them. It is not for what many boxes send to one server.
+func UntilTick(period time.Duration) time.Duration {
+	now := time.Now()
+	return now.Truncate(period).Add(period).Sub(now)
+}

@@ -42,7 +42,7 @@ func (e *Engine) Lead(ctx context.Context, notify Notifier) {
 // other, the first one speaks. It also says when the problem is over.
 func (e *Engine) WatchQuorum(ctx context.Context, notify Notifier) {
 	t, spoken := newTracker(map[string]health.Problem{}, e.Record), false
-	for chans.Sleep(ctx, period) {
+	for chans.Sleep(ctx, chans.UntilTick(period)) {
 		var r health.Report
 		if !e.leading.Load() && e.speaksWithoutLeader(ctx, len(t.lasting) > 0) {
 			if all := e.report(ctx, query{maxAge: time.Second}); all.Unknown {

@@ -80,15 +80,11 @@ func (r *Rotator) Run(ctx context.Context) error {
 		defer r.writes.close()
 		wg.Go(func() { r.follow(ctx) })
 	}
-	ticker := time.NewTicker(checkPeriod)
-	defer ticker.Stop()
 	for {
 		r.Check(ctx)
 		r.compressOld(ctx, checkPeriod)
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, chans.UntilTick(checkPeriod)) {
 			return ctx.Err()
-		case <-ticker.C:
 		}
 	}
 }

@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skiff/internal/chans"
 )
 
 // checkPeriod is how often Run checks the limits.
@@ -45,16 +47,12 @@ var resources = []resource{
 
 // Run calls Ensure periodically until ctx is done.
 func Run(ctx context.Context) error {
-	ticker := time.NewTicker(checkPeriod)
-	defer ticker.Stop()
 	warn := sync.OnceFunc(EnsureOrWarn)
 	for {
 		if Ensure() != nil {
 			warn()
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, chans.UntilTick(checkPeriod)) {
 			return ctx.Err()
 		}
 	}

@@ -57,7 +57,7 @@ func (m *Monitor) Run(ctx context.Context, publish func(context.Context, health.
 	m.begin(publish)
 	var sent health.Box
 	var sentAt time.Time
-	for wait := time.Second / 2; chans.Sleep(ctx, wait); wait = min(2*wait, period) {
+	for wait := time.Second / 2; chans.Sleep(ctx, min(wait, chans.UntilTick(period))); wait = min(2*wait, period) {
 		box := m.look(ctx)
 		same := slices.EqualFunc(box.Problems, sent.Problems, func(a, b health.Problem) bool { return a.ID() == b.ID() })
 		if same && box.Rebooting == sent.Rebooting && time.Since(sentAt) < repeatAfter {
