@@ -41,15 +41,11 @@ func (e event) concerns(u Underlay) bool {
 // watchKernel returns a channel with changes of links, addresses and the default routes of VPNs, and removals of the overlay's
 // routes, neighbours and FDB entries, until ctx is done.
 func watchKernel(ctx context.Context, link string) (<-chan event, error) {
-	socket, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR,
-		unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_NEIGH)
-	if err == nil {
-		err = ignore(socket, unix.RTM_NEWNEIGH)
-	}
+	const groups = unix.RTMGRP_LINK | unix.RTMGRP_IPV4_IFADDR | unix.RTMGRP_IPV6_IFADDR | unix.RTMGRP_IPV4_ROUTE | unix.RTMGRP_IPV6_ROUTE | unix.RTMGRP_NEIGH
+	socket, err := hostnet.SubscribeChanges(ctx, groups, ignore(unix.RTM_NEWNEIGH))
 	if err != nil {
 		return nil, fmt.Errorf("watch links, addresses, routes and neighbours: %w", err)
 	}
-	context.AfterFunc(ctx, socket.Close)
 	events := make(chan event)
 	go func() {
 		for ctx.Err() == nil {
@@ -64,30 +60,25 @@ func watchKernel(ctx context.Context, link string) (<-chan event, error) {
 	return events, nil
 }
 
-// ignore installs a socket filter that drops messages of one type. Messages about new neighbours
+// ignore returns a socket filter that drops messages of one type. Messages about new neighbours
 // would wake this process whenever the box resolves an address.
-func ignore(socket *nl.NetlinkSocket, messageType uint16) error {
+func ignore(messageType uint16) []unix.SockFilter {
 	// The filter reads numbers in network byte order, but messages use the machine's byte order.
 	asRead := binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, messageType))
-	filter := []unix.SockFilter{
+	return []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_H | unix.BPF_ABS, K: uint32(unsafe.Offsetof(unix.NlMsghdr{}.Type))},
 		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: uint32(asRead), Jf: 1},
 		{Code: unix.BPF_RET | unix.BPF_K, K: 0},
 		{Code: unix.BPF_RET | unix.BPF_K, K: math.MaxUint32},
 	}
-	program := &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	return unix.SetsockoptSockFprog(socket.GetFd(), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, program)
 }
 
 // receive waits for messages. If messages were lost, for example in a burst of changes, it returns
 // the zero event, so that the tables are read again.
-func receive(socket *nl.NetlinkSocket, link string) (events []event) {
-	messages, from, err := socket.Receive()
+func receive(socket *hostnet.Changes, link string) (events []event) {
+	messages, err := socket.Receive()
 	if err != nil {
 		return []event{{}}
-	}
-	if from.Pid != nl.PidKernel {
-		return nil
 	}
 	for _, m := range messages {
 		if e, ok := eventOf(m, link); ok {

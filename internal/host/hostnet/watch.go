@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"syscall"
 	"time"
 
-	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
 
 	"skiff/internal/chans"
 )
@@ -98,53 +100,31 @@ func waitSettled(ctx context.Context, news <-chan struct{}) (open bool, err erro
 // subscribe returns a channel that receives when addresses, default routes or links may have
 // changed, until ctx ends. It is closed if the subscription fails.
 func subscribe(ctx context.Context) (<-chan struct{}, error) {
-	addrs, routes, links := make(chan netlink.AddrUpdate), make(chan netlink.RouteUpdate), make(chan netlink.LinkUpdate)
-	// Errors close the channel, after which Watch subscribes again.
-	ignore := func(error) {}
-	if err := netlink.AddrSubscribeWithOptions(addrs, ctx.Done(), netlink.AddrSubscribeOptions{ErrorCallback: ignore}); err != nil {
-		return nil, fmt.Errorf("subscribe to addresses: %w", err)
-	}
-	if err := netlink.RouteSubscribeWithOptions(routes, ctx.Done(), netlink.RouteSubscribeOptions{ErrorCallback: ignore}); err != nil {
-		return nil, fmt.Errorf("subscribe to routes: %w", err)
-	}
-	if err := netlink.LinkSubscribeWithOptions(links, ctx.Done(), netlink.LinkSubscribeOptions{ErrorCallback: ignore}); err != nil {
-		return nil, fmt.Errorf("subscribe to links: %w", err)
+	changes, err := SubscribeChanges(ctx, unix.RTMGRP_LINK|unix.RTMGRP_IPV4_IFADDR|unix.RTMGRP_IPV6_IFADDR|unix.RTMGRP_IPV4_ROUTE|unix.RTMGRP_IPV6_ROUTE, nil)
+	if err != nil {
+		return nil, fmt.Errorf("subscribe to links, addresses and routes: %w", err)
 	}
 	news := make(chan struct{}, 1)
 	go func() {
-		defer drain(addrs, routes, links)
 		defer close(news)
 		for {
-			ok, matters := true, true
-			var r netlink.RouteUpdate
-			select {
-			case _, ok = <-addrs:
-			case _, ok = <-links:
-			case r, ok = <-routes:
-				matters = isDefault(r.Route)
-			}
-			if !ok {
+			messages, err := changes.Receive()
+			if err != nil {
 				return
 			}
-			if !matters {
-				continue
+			if slices.ContainsFunc(messages, mayChangeAddress) {
+				chans.Notify(news)
 			}
-			chans.Notify(news)
 		}
 	}()
 	return news, nil
 }
 
-// drain reads the remaining updates, so that their senders can end.
-func drain(addrs <-chan netlink.AddrUpdate, routes <-chan netlink.RouteUpdate, links <-chan netlink.LinkUpdate) {
-	go func() {
-		for range addrs {
-		}
-	}()
-	go func() {
-		for range routes {
-		}
-	}()
-	for range links {
+// mayChangeAddress is false for messages about routes other than default routes.
+func mayChangeAddress(m syscall.NetlinkMessage) bool {
+	if m.Header.Type != unix.RTM_NEWROUTE && m.Header.Type != unix.RTM_DELROUTE || len(m.Data) < unix.SizeofRtMsg {
+		return true
 	}
+	route := nl.DeserializeRtMsg(m.Data)
+	return route.Dst_len <= 1 && route.Type == unix.RTN_UNICAST // VPNs split theirs into two halves
 }
