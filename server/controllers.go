@@ -55,7 +55,7 @@ func (l *leader) makeControllers(context.Context) error {
 	}
 	l.usage = l.crds.NewUsage(l.state.Store)
 	l.controllers, err = controllers.All(controllers.Deps{
-		LocalVolumes: localVolumes, CustomResources: l.usage, Dynamic: custom, Definitions: l.crds, StandardDefinitions: cfg.StandardDefinitions(),
+		LocalVolumes: localVolumes, CustomResources: l.usage, AwaitObject: l.awaitObject, Dynamic: custom, Definitions: l.crds, StandardDefinitions: cfg.StandardDefinitions(),
 		Repositories: l.repositories, VolumeSnapshots: !cfg.Disabled.VolumeSnapshots,
 		OptionalAPIs: cfg.Enable, Ingress: cfg.Ingress, DisableIngress: cfg.Disabled.Ingress, RouteWarnings: &l.routeWarnings,
 		Client: clientset, Metadata: meta, Informers: l.informers, StartInformers: l.startInformers, Events: l.events, Clock: clock.RealClock{}, Logger: slog.Default(),
@@ -103,10 +103,12 @@ func (l *leader) runControllers(ctx context.Context) error {
 	defer l.nameWarnings.Clear()
 	return reconcile.Run(ctx, reconcile.Config{
 		Logger: slog.Default(), Metrics: l.controllerMetrics, StartInformers: l.startInformers,
-		AwaitObject: func(ctx context.Context, r schema.GroupResource) error {
-			return registry.AwaitObject(ctx, l.state.Store, r)
-		},
+		AwaitObject: l.awaitObject,
 	}, l.controllers)
+}
+
+func (l *leader) awaitObject(ctx context.Context, r schema.GroupResource) error {
+	return registry.AwaitObject(ctx, l.state.Store, r)
 }
 
 func (l *leader) awaitConfigMaps(ctx context.Context, namespace string, names ...string) error {

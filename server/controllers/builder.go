@@ -182,7 +182,7 @@ func (b *builder) aggregation() {
 
 func (b *builder) garbageCollector() {
 	b.add(garbagecollector.New(garbagecollector.Config{
-		Discovery: b.Client.Discovery(), Metadata: b.Metadata, Shared: sharedInformers(b.Informers), Usage: b.CustomResources,
+		Discovery: b.Client.Discovery(), Metadata: b.Metadata, Shared: sharedInformers(b.Informers), Usage: b.CustomResources, AwaitObject: b.AwaitObject,
 		DiscoveryChanged: b.DiscoveryChanged, Aggregated: b.IsAggregated, Events: b.events("garbage-collector-controller"), Clock: b.Clock, Logger: b.Logger,
 	}))
 }

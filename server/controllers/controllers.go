@@ -105,6 +105,8 @@ type Deps struct {
 
 	// CustomResources tells the garbage collector which of them it need not watch. It may be nil.
 	CustomResources garbagecollector.Usage
+	// AwaitObject does the same for built-in resources; see reconcile.Config. It may be nil.
+	AwaitObject func(context.Context, schema.GroupResource) error
 	// Definitions tells which custom resources are served. OptionalAPIs are those of definitions.APIs to install.
 	Definitions  informers.Definitions
 	OptionalAPIs []string

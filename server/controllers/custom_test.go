@@ -1,6 +1,7 @@
 package controllers_test
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/kubernetes"
@@ -26,6 +28,7 @@ import (
 	"skiff/server/controllers/podautoscaler"
 	"skiff/server/controllers/reconcile"
 	"skiff/server/extensions/crd/crdtest"
+	"skiff/server/registry"
 	"skiff/server/registry/builtin"
 	"skiff/server/registry/core"
 	"skiff/store"
@@ -39,7 +42,7 @@ type custom struct {
 	client kubernetes.Interface
 
 	mu sync.Mutex
-	// watched is set if there has been a watch of widgets.
+	// watched is set if there has been a watch of widgets or pod templates.
 	watched bool
 	// onDiscovery is called once, before the next request for the list of groups.
 	onDiscovery atomic.Pointer[func()]
@@ -71,8 +74,11 @@ func withWidgets(t *testing.T, test func(*custom)) {
 		})})
 		cfg := apiclient.InProcess(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			c.mu.Lock()
-			c.watched = c.watched || strings.HasSuffix(r.URL.Path, "/widgets") && r.URL.Query().Has("watch")
+			c.watched = c.watched || (strings.HasSuffix(r.URL.Path, "/widgets") || strings.HasSuffix(r.URL.Path, "/podtemplates")) && r.URL.Query().Has("watch")
 			c.mu.Unlock()
+			if r.URL.Path == "/api/v1/podtemplates" && r.URL.Query().Has("watch") {
+				time.Sleep(time.Second)
+			}
 			if r.URL.Path == "/apis" {
 				if f := c.onDiscovery.Swap(nil); f != nil {
 					(*f)()
@@ -84,6 +90,7 @@ func withWidgets(t *testing.T, test func(*custom)) {
 		f := informers.New(c.client, informers.Options{})
 		d := deps(enforced(t, cfg, f), log)
 		d.CustomResources = manager.NewUsage(c.store)
+		d.AwaitObject = func(ctx context.Context, r schema.GroupResource) error { return registry.AwaitObject(ctx, c.store, r) }
 		list, err := controllers.All(d)
 		if err != nil {
 			t.Fatal(err)
@@ -169,7 +176,7 @@ spec: {group: late.example, scope: Cluster, names: {plural: widgets, kind: Widge
 		watched := c.watched
 		c.mu.Unlock()
 		if watched {
-			c.Error("widgets are watched before there are any")
+			c.Error("widgets or pod templates are watched before there are any")
 		}
 		owner := c.must("POST", configMaps, "metadata: {name: owner}")
 		c.must("POST", widgetsV1, widget("name: a, "+owner))
@@ -186,6 +193,21 @@ func TestFirstObjectIsOrphaned(t *testing.T) {
 		c.expect(configMaps+"/owner", gone)
 		c.expect(widgetsV1+"/a", exists)
 	})
+}
+
+// TestFirstBuiltInObject deletes an owner while the watch for its dependent is still starting.
+func TestFirstBuiltInObject(t *testing.T) {
+	const templates = "/api/v1/namespaces/app/podtemplates"
+	for policy, want := range map[string]string{"Orphan": exists, "Foreground": gone, "Background": gone} {
+		withWidgets(t, func(c *custom) {
+			owner := c.must("POST", configMaps, "metadata: {name: owner}")
+			c.must("POST", templates, "{metadata: {name: a, "+owner+"}, template: {spec: {containers: [{name: a, image: a}]}}}")
+			synctest.Wait()
+			c.must("DELETE", configMaps+"/owner", "propagationPolicy: "+policy)
+			c.expect(configMaps+"/owner", gone)
+			c.expect(templates+"/a", want)
+		})
+	}
 }
 
 // TestOwnerChangesItsVersion checks that an owner does not count as deleted when its version is no

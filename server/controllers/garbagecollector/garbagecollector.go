@@ -9,8 +9,8 @@
 //
 // The graph is fed by the process's shared informers where they exist. For every other deletable
 // resource that discovery finds, a monitor runs a metadata reflector without a cache. It costs a
-// watch and its goroutines, about 30 KiB, and nothing per object. A custom resource only gets a
-// monitor with its first object.
+// watch and its goroutines, about 30 KiB, and nothing per object. Unless it is aggregated, a resource
+// is only watched from its first object on.
 //
 // Since the graph does not know all objects, the collector reads an owner that is not in a shared
 // cache, and the dependent itself, from the API server before it deletes anything. Discovery is
@@ -46,10 +46,12 @@ type Config struct {
 	// Shared contains the process's shared informers by resource.
 	Shared map[schema.GroupVersionResource]cache.SharedIndexInformer
 	// Usage may be nil. Then all custom resources are monitored.
-	Usage  Usage
-	Events record.EventRecorder
-	Clock  clock.PassiveClock
-	Logger *slog.Logger
+	Usage Usage
+	// AwaitObject is as in reconcile.Config. If it is nil, all built-in resources are monitored.
+	AwaitObject func(context.Context, schema.GroupResource) error
+	Events      record.EventRecorder
+	Clock       clock.PassiveClock
+	Logger      *slog.Logger
 }
 
 // Usage knows which custom resources have no objects.

@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/discovery"
+	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
@@ -31,7 +32,7 @@ type monitor struct {
 	res     resource
 	enqueue func(string)
 	cancel  context.CancelFunc
-	started time.Time
+	started time.Time // guarded by c.mu
 	synced  atomic.Bool
 	// listed is the size of the pages of the current list, if they come from an aggregated server.
 	listed atomic.Int64
@@ -94,7 +95,25 @@ func (m *monitor) rediscover() {
 	}
 }
 
+// awaitObject returns at once, unless the resource is built in and has no objects. Most clusters never use half of these
+// resources, and a watch takes several times as much memory as waiting for the first object.
+func (m *monitor) awaitObject(ctx context.Context) {
+	if m.c.AwaitObject == nil || m.isAggregated() || !scheme.Scheme.Recognizes(m.res.kind) {
+		return
+	}
+	if page, err := m.c.Metadata.Resource(m.res.gvr).List(ctx, metav1.ListOptions{Limit: 1}); err != nil || len(page.Items) > 0 {
+		return
+	}
+	m.synced.Store(true)
+	_ = m.c.AwaitObject(ctx, m.res.gvr.GroupResource()) // it only fails if ctx ends
+	m.c.mu.Lock()
+	defer m.c.mu.Unlock()
+	m.started = m.c.Clock.Now()
+	m.synced.Store(false) // the object may be a dependent
+}
+
 func (m *monitor) run(ctx context.Context) {
+	m.awaitObject(ctx)
 	client := m.c.Metadata.Resource(m.res.gvr)
 	lw := &cache.ListWatch{
 		ListWithContextFunc: m.list,
