@@ -22,6 +22,10 @@ const (
 	maxPercent = 100
 	// minPercent limits the cost of collections if the heap is large.
 	minPercent = 20
+	// idleRoom is the least room, up to idlePercent. After a collection, the runtime counts each page that is allocated
+	// from as full, so with less, even an idle server would be collected every minute.
+	idleRoom    = 4 << 20
+	idlePercent = 33
 	// burstPercent is the room from which it is worth an extra collection to return it.
 	burstPercent = 50
 	// codeRoom is the memory that no heap can have, because the code needs it.
@@ -132,9 +136,11 @@ func (g *gcPacer) adjust() int {
 		g.again.Reset(interval) // it may be long until the next collection
 	}
 	if g.spikes > 0 || g.spiked {
-		percent, g.spiked = minPercent, false
+		g.spiked = false
+		g.setPercent(minPercent)
+		return minPercent
 	}
-	g.setPercent(percent)
+	g.setPercent(max(percent, min(idlePercent, percentOf(idleRoom, seen.base))))
 	return percent
 }
 

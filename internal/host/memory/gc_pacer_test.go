@@ -82,6 +82,17 @@ func TestLightWork(t *testing.T) {
 	})
 }
 
+// TestIdleRoom checks that a small heap gets more than the least percentage, and that this starts no timer.
+func TestIdleRoom(t *testing.T) {
+	for base, want := range map[uint64]int{idleRoom: idlePercent, 4 * idleRoom: 25, 10 * idleRoom: minPercent} {
+		now := heap{allocated: startAllocations, base: base}
+		p := &gcPacer{percent: maxPercent, at: time.Now(), seen: now, set: func(int) {}, read: func() heap { return now }}
+		if p.adjust(); p.percent != want { // it has no timer to reset
+			t.Errorf("GOGC is %d for %d MiB, want %d", p.percent, base>>20, want)
+		}
+	}
+}
+
 // TestStartLimit checks that the room is only limited during the start, and by the ceiling.
 func TestStartLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
