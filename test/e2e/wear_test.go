@@ -101,7 +101,7 @@ spec:
 // TestWakeUps holds an idle server to a budget of wake-ups: the times that one of its threads has gone to sleep.
 func TestWakeUps(t *testing.T) {
 	t.Parallel()
-	const budget, window = 3000, 20 * time.Second // the budget is for a minute
+	const budget, window = 2400, 20 * time.Second // the budget is for a minute
 	h := host.New(t, host.Config{})
 	h.Start()
 	var rates []int
