@@ -202,12 +202,27 @@ func TestFirstBuiltInObject(t *testing.T) {
 		withWidgets(t, func(c *custom) {
 			owner := c.must("POST", configMaps, "metadata: {name: owner}")
 			c.must("POST", templates, "{metadata: {name: a, "+owner+"}, template: {spec: {containers: [{name: a, image: a}]}}}")
-			synctest.Wait()
 			c.must("DELETE", configMaps+"/owner", "propagationPolicy: "+policy)
 			c.expect(configMaps+"/owner", gone)
 			c.expect(templates+"/a", want)
 		})
 	}
+}
+
+// TestDependentIsSeenLate checks that an owner orphans what was created before its deletion, however late the collector
+// learns of it, and nothing that was created afterwards.
+func TestDependentIsSeenLate(t *testing.T) {
+	withWidgets(t, func(c *custom) {
+		owner := c.must("POST", configMaps, "metadata: {name: owner}")
+		c.must("POST", configMaps, "metadata: {name: before}")
+		c.must("DELETE", configMaps+"/owner", "propagationPolicy: Orphan")
+		c.expect(configMaps+"/owner", gone)
+		time.Sleep(2 * time.Second)
+		c.must("PATCH", configMaps+"/before", "metadata: {"+owner+"}")
+		c.must("POST", configMaps, "metadata: {name: after, "+owner+"}")
+		c.expect(configMaps+"/before", exists)
+		c.expect(configMaps+"/after", gone)
+	})
 }
 
 // TestOwnerChangesItsVersion checks that an owner does not count as deleted when its version is no

@@ -30,6 +30,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
+	"k8s.io/utils/lru"
 
 	"skiff/internal/chans"
 	"skiff/server/controllers/reconcile"
@@ -78,7 +79,7 @@ func New(cfg Config) reconcile.Controller {
 		cfg.Aggregated = func(schema.GroupVersion) bool { return false }
 	}
 	c := &collector{
-		Config: cfg, graph: newGraph(), monitors: map[schema.GroupVersionResource]*monitor{},
+		Config: cfg, graph: newGraph(), orphaned: lru.New(absentLimit), monitors: map[schema.GroupVersionResource]*monitor{},
 		rediscover: make(chan struct{}, 1), used: make(chan struct{}, 1),
 	}
 	out := reconcile.Controller{Name: "garbage-collector", Reconciler: c, Workers: 10, Start: c.run}
@@ -95,6 +96,8 @@ func New(cfg Config) reconcile.Controller {
 type collector struct {
 	Config
 	graph *graph
+	// orphaned has the metav1.Time of the deletion, by identity, of the last owners that were to leave their dependents.
+	orphaned *lru.Cache
 
 	mu sync.Mutex
 	// kinds maps the kinds of all served versions to their resources.

@@ -151,7 +151,9 @@ func (c *collector) attemptToDelete(ctx context.Context, n *node) error {
 	if err != nil {
 		return err
 	}
-	switch {
+	switch late := c.orphanedBy(latest); {
+	case len(late) > 0:
+		return c.patchOwners(ctx, n, latest, late)
 	case solid && len(rest) == 0:
 		return nil
 	case solid:
@@ -167,6 +169,18 @@ func (c *collector) attemptToDelete(ctx context.Context, n *node) error {
 		policy = metav1.DeletePropagationForeground
 	}
 	return c.delete(ctx, n, latest, policy)
+}
+
+// orphanedBy returns the owners that should have orphaned a dependent. The watches of different resources do not keep
+// step, so an owner can be gone before the graph has a dependent that was created just before its deletion.
+func (c *collector) orphanedBy(dependent *metav1.PartialObjectMetadata) map[types.UID]bool {
+	owners := map[types.UID]bool{}
+	for _, r := range dependent.OwnerReferences {
+		if deleted, ok := c.orphaned.Get(identityOf(r)); ok && !dependent.CreationTimestamp.After(deleted.(metav1.Time).Time) {
+			owners[r.UID] = true
+		}
+	}
+	return owners
 }
 
 // deleteInForeground deletes n after its dependents. If one of them waits for its own dependents,
@@ -354,6 +368,9 @@ func (c *collector) dropFinalizer(ctx context.Context, n *node, finalizer string
 	rest := slices.DeleteFunc(slices.Clone(latest.Finalizers), func(f string) bool { return f == finalizer })
 	if len(rest) == len(latest.Finalizers) {
 		return nil
+	}
+	if finalizer == metav1.FinalizerOrphanDependents && latest.DeletionTimestamp != nil {
+		c.orphaned.Add(identity{n.gvr.Group, n.uid}, *latest.DeletionTimestamp)
 	}
 	_, err = c.patch(ctx, n, map[string]any{"resourceVersion": latest.ResourceVersion, "uid": latest.UID, "finalizers": rest})
 	return err
