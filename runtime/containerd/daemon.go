@@ -108,7 +108,8 @@ func (d *Daemon) start(ctx context.Context) error {
 
 // prepareDirectories locks the layout, and repairs what would keep containerd from starting.
 func (d *Daemon) prepareDirectories(ctx context.Context) error {
-	for dir, mode := range map[string]os.FileMode{d.cfg.Root: 0o700, d.cfg.Run: 0o711, d.cfg.SocketDir: 0o711, d.cfg.CNIConfDir: 0o755} {
+	// runc has to reach the root file systems of pods from their user namespaces.
+	for dir, mode := range map[string]os.FileMode{d.cfg.Root: 0o700, d.cfg.Run: 0o711, d.cfg.State: 0o711, d.cfg.SocketDir: 0o711, d.cfg.CNIConfDir: 0o755} {
 		if err := os.MkdirAll(dir, mode); err != nil {
 			return err
 		}

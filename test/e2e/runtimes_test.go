@@ -111,3 +111,16 @@ func TestOtherRuntime(t *testing.T) {
 	write(t, filepath.Join(rt.ConfDir, "10-other.conflist"), (&switching{dir: t.TempDir()}).otherList("box"))
 	shows("True 10.42.200.", "kubectl", "get", "pod", "idle", "-o", `jsonpath={.status.conditions[?(@.type=="Ready")].status} {.status.podIP}`)
 }
+
+// TestUserNamespace runs a pod whose root is not the node's.
+func TestUserNamespace(t *testing.T) {
+	t.Parallel()
+	h := host.New(t, host.Config{})
+	h.Start()
+	h.ImportBox()
+	h.Kubectl("run", "mapped", "--image", host.BoxImage, "--restart=Never", `--overrides={"spec":{"hostUsers":false}}`, "--", "cat", "/proc/self/uid_map")
+	h.Kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/mapped", "--timeout=60s")
+	if ids := strings.Fields(h.Kubectl("logs", "mapped")); len(ids) != 3 || ids[0] != "0" || ids[1] == "0" {
+		t.Errorf("the pod's IDs are mapped as %v", ids)
+	}
+}
