@@ -349,26 +349,21 @@ func (s *Store) disconnectFormerLeader(id raft.ServerID) {
 // power cut may have undone. With several servers there are none, because the log syncs all
 // entries.
 func (s *Store) advanceRevision() bool {
-	if s.isSingleServer() {
+	lost := s.isSingleServer()
+	if lost {
 		c := fsm.Command{Kind: fsm.KindAdvance, Revision: advanceBy}
 		if err := s.raft.Apply(c.Encode(), 0).Error(); err != nil {
 			s.log.Error("cannot move the revision past lost changes", "err", err)
 			return false
 		}
-		s.powerCut.Store(new(time.Now()))
 	}
-	if err := s.fsm.MarkAdvanced(); err != nil {
+	if err := s.fsm.MarkAdvanced(lost); err != nil {
 		// The revision is advanced again at the next start, which is harmless.
 		s.log.Error("cannot save that the revision has moved past lost changes", "err", err)
 	}
 	return true
 }
 
-// AfterPowerCut returns when this store has begun to work again, if a power cut may have undone volatile changes before
-// that. Otherwise it returns the zero time.
-func (s *Store) AfterPowerCut() time.Time {
-	if at := s.powerCut.Load(); at != nil {
-		return *at
-	}
-	return time.Time{}
-}
+// AfterPowerCut returns when this store began to work again after the last power cut that may have undone volatile
+// changes, or the zero time.
+func (s *Store) AfterPowerCut() time.Time { return s.fsm.AfterPowerCut() }

@@ -96,7 +96,8 @@ func TestUncleanBoot(t *testing.T) {
 		if s.Revision() < rev+1000 {
 			t.Errorf("revision %d has not moved far past %d", s.Revision(), rev)
 		}
-		if s.AfterPowerCut().IsZero() {
+		cut := s.AfterPowerCut()
+		if cut.IsZero() {
 			t.Error("the store does not report the power cut")
 		}
 		if _, err := s.Watch("pods/", rev); !errors.Is(err, store.ErrCompacted) {
@@ -104,8 +105,11 @@ func TestUncleanBoot(t *testing.T) {
 		}
 		moved := put(t, s, "pods/a/x", "new", false)
 		s = reopen(t, s, cfg)
-		if s.Revision() != moved || !s.AfterPowerCut().IsZero() {
+		if s.Revision() != moved {
 			t.Errorf("revision moved again, from %d to %d", moved, s.Revision())
+		}
+		if got := s.AfterPowerCut(); !got.Equal(cut) {
+			t.Errorf("after another restart, the power cut was at %v, not at %v", got, cut)
 		}
 	}
 }

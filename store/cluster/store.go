@@ -62,8 +62,6 @@ type Store struct {
 	reserve reserve
 	// removed is set once this server is known to have been removed from the cluster.
 	removed atomic.Bool
-	// powerCut is the result of AfterPowerCut, nil for none.
-	powerCut atomic.Pointer[time.Time]
 
 	// stop ends lifetime, whose channel is closing.
 	lifetime context.Context

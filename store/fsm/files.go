@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	berrors "go.etcd.io/bbolt/errors"
 )
@@ -40,7 +41,8 @@ func (f *FSM) openMark() (trusted bool, err error) {
 		return false, err
 	}
 	trusted = old.trusted(f.cfg.Boot)
-	f.mark.NeedsAdvance = old.NeedsAdvance || !trusted
+	f.mark.NeedsAdvance, f.mark.PowerCut = old.NeedsAdvance || !trusted, old.PowerCut
+	f.powerCut.Store(old.PowerCut)
 	if *old == f.mark {
 		return trusted, nil
 	}
@@ -58,10 +60,22 @@ func (f *FSM) writeMark() error {
 // A KindAdvance then has to move the revision past theirs.
 func (f *FSM) NeedsAdvance() bool { return f.mark.NeedsAdvance }
 
-// MarkAdvanced records that the revision was advanced.
-func (f *FSM) MarkAdvanced() error {
-	f.mark.NeedsAdvance = false
+// MarkAdvanced records that the revision was advanced, and whether changes may really have been lost.
+func (f *FSM) MarkAdvanced(lost bool) error {
+	if lost {
+		f.powerCut.Store(time.Now().Unix() + 1) // rounded up
+	}
+	f.mark.NeedsAdvance, f.mark.PowerCut = false, f.powerCut.Load()
 	return f.writeMark()
+}
+
+// AfterPowerCut returns the time of the last MarkAdvanced with lost changes, also of an earlier process, or the zero time.
+// It is safe for concurrent use.
+func (f *FSM) AfterPowerCut() time.Time {
+	if at := f.powerCut.Load(); at != 0 {
+		return time.Unix(at, 0)
+	}
+	return time.Time{}
 }
 
 // openState opens the state file, or creates it.

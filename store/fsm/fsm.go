@@ -64,6 +64,8 @@ type FSM struct {
 	sizes    sizes
 	mark     mark
 	markPath string
+	// powerCut is a copy of mark.PowerCut for other goroutines.
+	powerCut atomic.Int64
 
 	flusher flusher
 	// burstIsOver asks for a flush, which frees the changes of a burst.

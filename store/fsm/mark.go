@@ -28,6 +28,8 @@ type mark struct {
 	// NeedsAdvance is set while volatile changes may have been lost, and the revision has not been
 	// moved past theirs.
 	NeedsAdvance bool `json:"jump,omitempty"`
+	// PowerCut is when the store last came back from such a loss, in seconds since 1970, 0 for never.
+	PowerCut int64 `json:"powerCut,omitempty"`
 }
 
 // BootID returns the kernel's identifier of this boot, "" if it has none.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
@@ -54,14 +55,16 @@ func Leases(coordinated bool, afterPowerCut time.Time) *registry.Resource {
 }
 
 // renewal reports whether a write only renews a lease. Such a write may be lost in a power failure:
-// after the restart, holders renew their leases again, or the leases expire. A change of the holder
-// must be durable, otherwise two clients could believe that they are the leader.
+// after the restart, holders renew their leases again, or the leases expire. Any other change
+// must be durable: with an earlier holder or duration, two clients could believe that they are the leader.
 func renewal(obj, old registry.Object) bool {
 	if old == nil {
 		return false
 	}
-	a, b := obj.(*coordinationv1.Lease), old.(*coordinationv1.Lease)
-	return ptr.Deref(a.Spec.HolderIdentity, "") == ptr.Deref(b.Spec.HolderIdentity, "") && a.DeletionTimestamp == nil
+	a, b := *obj.(*coordinationv1.Lease), old.(*coordinationv1.Lease)
+	a.TypeMeta, a.ResourceVersion, a.ManagedFields = b.TypeMeta, b.ResourceVersion, b.ManagedFields
+	a.Spec.RenewTime, a.Spec.AcquireTime = b.Spec.RenewTime, b.Spec.AcquireTime // some clients set both
+	return equality.Semantic.DeepEqual(&a, b) && a.DeletionTimestamp == nil
 }
 
 // lastsLong reports whether a lease has time for a renewal that waits. client-go's default is 15 s, of which the holder

@@ -38,3 +38,26 @@ func TestTakeoverAfterPowerCut(t *testing.T) {
 		})
 	}
 }
+
+func TestRenewal(t *testing.T) {
+	type lease = coordinationv1.Lease
+	now := new(metav1.NowMicro())
+	for name, tc := range map[string]struct {
+		change func(*lease)
+		want   bool
+	}{
+		"times":          {func(l *lease) { l.Spec.AcquireTime = now }, true},
+		"managed fields": {func(l *lease) { l.ManagedFields = make([]metav1.ManagedFieldsEntry, 1) }, true},
+		"holder":         {func(l *lease) { l.Spec.HolderIdentity = new("b") }, false},
+		"duration":       {func(l *lease) { l.Spec.LeaseDurationSeconds = new(int32(600)) }, false},
+		"annotations":    {func(l *lease) { l.Annotations = map[string]string{"a": "b"} }, false},
+		"finalizers":     {func(l *lease) { l.Finalizers = []string{"a"} }, false},
+	} {
+		old := &lease{Spec: coordinationv1.LeaseSpec{HolderIdentity: new("a"), LeaseDurationSeconds: new(int32(2))}}
+		l := old.DeepCopy()
+		l.Spec.RenewTime = now
+		if tc.change(l); renewal(l, old) != tc.want {
+			t.Errorf("a change of the %s counts as a renewal: %v", name, !tc.want)
+		}
+	}
+}
