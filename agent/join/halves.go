@@ -20,7 +20,7 @@ const (
 	loyalty = 5 * time.Minute
 )
 
-var errEarlierHalf = errors.New("the server has the cluster's state from before it was recovered or restored")
+var errEarlierHalf = errors.New("the server has the cluster's state from before it was recovered or restored; this node follows it after five minutes, or when it is restarted")
 
 // halves is what a node knows of the halves of its cluster, which a recovery or restore can create.
 type halves struct {

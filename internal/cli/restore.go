@@ -262,6 +262,6 @@ func (r *restore) steps() (steps []string) {
 	}
 	return append(steps,
 		"On each of the other servers, run: "+datadir.RejoinCommand(datadir.Server)+", with this box as HOST, and a token from `skiff token create --role server` here",
-		"Restart the agents that are missing from `skiff kubectl get nodes` after a minute: they joined after the backup",
+		"Restart the agents that are missing or NotReady in `skiff kubectl get nodes` after a minute: they joined after the backup, or wait for a later state of the cluster",
 		"See which volumes on all nodes are newer than the backup (Orphaned): skiff volume list")
 }

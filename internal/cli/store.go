@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/urfave/cli/v2"
 
+	"skiff/internal/files/datadir"
 	"skiff/internal/printable"
 	"skiff/store/etcd"
 	"skiff/store/offline"
@@ -35,6 +36,9 @@ func storeDir(c *cli.Context) (string, error) {
 		return "", err
 	}
 	dir, err := dataDir(c)
+	if err == nil {
+		err = datadir.CheckReadable(dir)
+	}
 	if dir = filepath.Join(dir, "store"); err == nil && etcd.Owns(dir) {
 		err = errors.New("this server keeps the state in etcd, use etcd's tools")
 	}

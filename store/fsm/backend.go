@@ -113,8 +113,8 @@ func readPosition(db *bbolt.DB, path string) (position, error) {
 		if meta == nil {
 			return nil
 		}
-		if v := binary.BigEndian.Uint64(meta.Get(keyFormat)); v > formatVersion {
-			return fmt.Errorf("the state file %s has format version %d, this skiff supports up to %d: use the newer version that wrote it", path, v, formatVersion)
+		if v := binary.BigEndian.Uint64(meta.Get(keyFormat)); v > fileVersion {
+			return fmt.Errorf("the state file %s has format version %d, this skiff supports up to %d: use the newer version that wrote it", path, v, fileVersion)
 		}
 		pos.applied = binary.BigEndian.Uint64(meta.Get(keyApplied))
 		pos.revision = int64(binary.BigEndian.Uint64(meta.Get(keyRevision)))
@@ -135,7 +135,7 @@ func putPosition(tx *bbolt.Tx, pos position) error {
 		key   []byte
 		value uint64
 	}{
-		{keyFormat, formatVersion}, {keyApplied, pos.applied}, {keyRevision, uint64(pos.revision)},
+		{keyFormat, fileVersion}, {keyApplied, pos.applied}, {keyRevision, uint64(pos.revision)},
 		{keyLogged, pos.logBytes}, {keyServersIndex, pos.serversIndex},
 	} {
 		if err := meta.Put(kv.key, binary.BigEndian.AppendUint64(nil, kv.value)); err != nil {

@@ -12,8 +12,12 @@ import (
 	"skiff/internal/files/atomicfile"
 )
 
-// formatVersion is the format version of the state file, the mark and the snapshots.
-const formatVersion = 1
+const (
+	// formatVersion is the format version of the mark and the snapshots.
+	formatVersion = 1
+	// fileVersion is that of the state file. Version 2 added packed values.
+	fileVersion = 2
+)
 
 // mark records whether the state file next to it can be trusted. It is replaced with a rename and
 // synced before the first write to the state file in a boot.

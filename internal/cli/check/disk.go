@@ -32,7 +32,7 @@ func (b Box) dataDir(context.Context) Result {
 	case errors.As(err, &role):
 		return fail(fmt.Sprintf("%s belongs to a skiff %s", b.DataDir, role.Is), role.Advice())
 	case errors.As(err, &newer):
-		return fail(b.DataDir+" was last used by a newer skiff, "+newer.Marker.Skiff, "install that version or a later one, or choose another --data-dir")
+		return fail(b.DataDir+" was last used by a newer skiff, "+newer.Marker.Skiff, "install that version or a later one")
 	case err != nil:
 		found, do, _ := strings.Cut(err.Error(), ": ")
 		if errors.As(err, new(*os.PathError)) || do == "" {

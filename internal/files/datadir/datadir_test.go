@@ -431,3 +431,15 @@ func TestExternalLink(t *testing.T) {
 		t.Errorf("the link is left: %v", err)
 	}
 }
+
+func TestCheckReadable(t *testing.T) {
+	for marker, newer := range map[string]bool{`{"format":1}`: false, `{"format":`: false, `{"format":99}`: true} {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "version"), []byte(marker), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := datadir.CheckReadable(dir); (err != nil) != newer {
+			t.Errorf("%s: %v", marker, err)
+		}
+	}
+}

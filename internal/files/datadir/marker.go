@@ -90,7 +90,7 @@ type NewerError struct {
 }
 
 func (e *NewerError) Error() string {
-	return fmt.Sprintf("%s was last used by skiff %s (Kubernetes %s, data format %d), newer than this skiff %s (Kubernetes %s, data format %d): start that version or a later one, or choose another directory; nothing was changed",
+	return fmt.Sprintf("%s was last used by skiff %s (Kubernetes %s, data format %d), newer than this skiff %s (Kubernetes %s, data format %d): start that version or a later one; to go back, run its `skiff uninstall`, which keeps volumes and backups, and restore a backup from before the upgrade with this one; nothing was changed",
 		e.Dir, e.Marker.Skiff, e.Marker.Kubernetes, e.Marker.Format, version.Skiff, version.Kubernetes, format)
 }
 
@@ -119,6 +119,15 @@ func ReadMarker(dir string) (*Marker, error) {
 		return nil, notOurs(dir, markerFile(dir))
 	}
 	return &m, nil
+}
+
+// CheckReadable returns a NewerError if a newer version used the directory last, for commands that only read it.
+func CheckReadable(dir string) error {
+	m, err := ReadMarker(dir)
+	if err != nil || m == nil {
+		return nil // what they read says more about the directory
+	}
+	return m.checkVersion(dir)
 }
 
 // CheckUsable returns a NewerError if a newer version used the directory last, and a RoleError if
