@@ -16,6 +16,9 @@ const runtimeRestart = 10 * time.Second
 // syncWithoutRuntime keeps the pod's readiness true while its state cannot be read.
 func (w *worker) syncWithoutRuntime(err error) {
 	w.wake(time.Now().Add(time.Second))
+	if w.op != nil && w.op.name == opTeardown {
+		return // containerd fails to report on a sandbox while it removes its network namespace
+	}
 	if w.runtimeLost.IsZero() {
 		w.runtimeLost = time.Now()
 		w.log().Error("cannot read the pod's state from the runtime", "err", err)
