@@ -117,6 +117,9 @@ func (s *Server) loggedContainer(found pod.Found, name string, previous bool) (p
 	if previous {
 		return c, fmt.Errorf("previous terminated container %q in pod %q not found", name, p.Name)
 	}
+	if lost, ok := found.LostContainer(name); ok {
+		return lost, nil
+	}
 	for _, list := range [][]corev1.ContainerStatus{p.Status.InitContainerStatuses, p.Status.ContainerStatuses, p.Status.EphemeralContainerStatuses} {
 		for i := range list {
 			if w := list[i].State.Waiting; list[i].Name == name && w != nil {

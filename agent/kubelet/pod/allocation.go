@@ -51,7 +51,7 @@ func firstAllocation(pod *corev1.Pod, state runtimeState) *allocation {
 		a.Pod = pod.Status.Resources
 	}
 	for name := range a.Containers {
-		if created := state.latest(name); created != nil {
+		if created := state.latest(name); created != nil && !created.isLost() {
 			a.Containers[name], a.Pod = created.createdWith(a.Containers[name], a.Pod)
 		} else if s := findStatus(pod, name); s != nil && s.Resources != nil && !isStatic(pod) {
 			a.Containers[name] = *s.Resources

@@ -143,10 +143,10 @@ func (w *worker) instanceStatus(c *corev1.Container, inst *instance, before *cor
 			s.State.Terminated.Reason = reasonShutdown
 		}
 	case inst.State == stateUnknown && before != nil && before.State.Running != nil:
-		s.State.Terminated = &corev1.ContainerStateTerminated{
-			Reason: "ContainerStatusUnknown", Message: "The container could not be located when the pod was terminated", ExitCode: 137,
-		}
+		s.State.Terminated = unknownEnd("") // without an ID, so that the runtime can still tell how it ends
 		s.RestartCount = before.RestartCount + 1
+	case inst.State == stateUnknown && before != nil && before.State.Terminated != nil && before.ContainerID == s.ContainerID:
+		s.State = before.State
 	default:
 		s.State.Waiting = k.notStarted()
 	}
@@ -159,6 +159,13 @@ func (w *worker) missingStatus(c *corev1.Container, before *corev1.ContainerStat
 		return *before
 	}
 	s := corev1.ContainerStatus{Name: c.Name, Image: c.Image}
+	if lost := w.runtime.latest(c.Name); lost != nil && lost.isLost() { // an ephemeral container
+		if before != nil {
+			s = *before
+		}
+		s.State, s.Ready = corev1.ContainerState{Terminated: unknownEnd(s.ContainerID)}, false
+		return s
+	}
 	s.State.Waiting = k.notStarted()
 	if len(c.Resources.Requests) > 0 && (w.admitted || before != nil && before.Resources != nil) {
 		w.setContainerResources(c, &s, nil)
@@ -215,7 +222,7 @@ func (w *worker) setReady(c *corev1.Container, s *corev1.ContainerStatus, init b
 	s.Started = &no
 	switch {
 	case s.State.Running != nil:
-		id := strings.TrimPrefix(s.ContainerID, w.m.cfg.RuntimeName+"://")
+		id := w.runtimeID(s.ContainerID)
 		if init && !container.IsSidecar(c) {
 			s.Started = &yes
 			return

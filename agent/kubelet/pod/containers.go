@@ -20,7 +20,7 @@ func (w *worker) syncContainers(sandbox string) {
 	var start []*corev1.Container
 	for i := range w.pod.Spec.EphemeralContainers {
 		c := (*corev1.Container)(&w.pod.Spec.EphemeralContainers[i].EphemeralContainerCommon)
-		if w.runtime.latest(c.Name) == nil {
+		if w.shouldStart(c, w.runtime.latest(c.Name)) {
 			start = append(start, c)
 		}
 	}
@@ -124,6 +124,8 @@ func (w *worker) isStarted(c *corev1.Container, now *instance) bool {
 // shouldStart reports whether a container should be started, given its last instance.
 func (w *worker) shouldStart(c *corev1.Container, now *instance) bool {
 	switch {
+	case w.isEphemeral(c.Name):
+		return now == nil
 	case now == nil || now.State == stateCreated:
 		return true
 	case now.State != stateExited:

@@ -20,5 +20,6 @@
 // another one's image is pulled, and an idle pod needs no goroutine.
 //
 // The history of the containers is stored in the runtime: in labels, annotations, and the last dead
-// container per name. So a restarted kubelet continues where the previous one stopped.
+// container per name. So a restarted kubelet continues where the previous one stopped. Where the runtime
+// has forgotten how a container ended, the pod's status counts.
 package pod

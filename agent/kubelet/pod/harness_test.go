@@ -61,6 +61,7 @@ type world struct {
 	swap    container.SwapBehavior
 	// reservedCPUs turns on the static policy for CPUs.
 	reservedCPUs string
+	unsaved      sync.Map
 
 	m      *Manager
 	cancel context.CancelFunc
@@ -71,6 +72,16 @@ type world struct {
 type delayed struct {
 	*fakert.Runtime
 	start, stop *time.Duration
+	// unsaved has the IDs of the containers whose exits a power cut has taken.
+	unsaved *sync.Map
+}
+
+func (r delayed) ContainerStatus(ctx context.Context, req *runtimeapi.ContainerStatusRequest) (*runtimeapi.ContainerStatusResponse, error) {
+	resp, err := r.Runtime.ContainerStatus(ctx, req)
+	if _, ok := r.unsaved.Load(req.ContainerId); ok && err == nil {
+		resp.Status.ExitCode, resp.Status.Reason = 255, "Unknown"
+	}
+	return resp, err
 }
 
 func (r delayed) StartContainer(ctx context.Context, req *runtimeapi.StartContainerRequest) (*runtimeapi.StartContainerResponse, error) {
@@ -173,7 +184,7 @@ func (w *world) start() {
 	}
 	cnode.Cgroups, cnode.SwapBehavior, cnode.SwapCapacity = w.cgroups, w.swap, 1<<30
 	w.m = NewManager(w.withPolicy(Config{
-		Client: w.client, Runtime: delayed{w.rt, &w.startDelay, &w.stopDelay}, RuntimeName: "fake", Images: image.New(w.rt, w.events, image.Config{}), Node: cnode,
+		Client: w.client, Runtime: delayed{w.rt, &w.startDelay, &w.stopDelay, &w.unsaved}, RuntimeName: "fake", Images: image.New(w.rt, w.events, image.Config{}), Node: cnode,
 		Volumes:        volume.New(volume.Config{PodsDir: cnode.PodsDir, Objects: source, Tokens: volume.ClientTokens(w.client), Claims: volume.ClientClaims(w.client), Mounter: w.mounter, Drivers: []volume.Driver{fullDriver{}}, Node: cnode, Log: log}),
 		RuntimeClasses: ClientRuntimeClasses(w.client), Objects: source, Devices: w.devices, Claims: w.claims, Events: w.events, GetNode: func() (*corev1.Node, error) { return node, nil }, Log: log,
 		Pressure: func(pod *corev1.Pod) string {

@@ -159,8 +159,7 @@ func (w *worker) wasInterrupted(i *instance) bool {
 // setInterrupted reports a container that will run again as waiting. The API does not let one that has terminated start
 // again against its restart policy.
 func (w *worker) setInterrupted(s *corev1.ContainerStatus) {
-	ephemeral := slices.ContainsFunc(w.pod.Spec.EphemeralContainers, func(c corev1.EphemeralContainer) bool { return c.Name == s.Name })
-	if t := s.State.Terminated; t != nil && t.Reason == reasonShutdown && w.termination == nil && !ephemeral {
+	if t := s.State.Terminated; t != nil && t.Reason == reasonShutdown && w.termination == nil && !w.isEphemeral(s.Name) {
 		s.LastTerminationState = s.State
 		s.State = corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: reasonShutdown, Message: messageShutdown}}
 		if w.shutdown == nil { // the node is back, so it waits for the same things as a new container

@@ -17,12 +17,7 @@ func (w *worker) updateStatus() {
 	if w.pod == nil {
 		return
 	}
-	old := w.pod.Status
-	if w.hasStatus {
-		old = w.status
-	} else if w.mirror != nil {
-		old = w.mirror.Status
-	}
+	old := *w.lastStatus()
 	if isTerminal(w.pod.Status.Phase) && !w.hasStatus && len(w.runtime.alive()) == 0 {
 		// The pod ended before the kubelet started: keep its status.
 		w.status, w.hasStatus = *w.pod.Status.DeepCopy(), true
@@ -31,6 +26,17 @@ func (w *worker) updateStatus() {
 	s := w.compute(&old)
 	w.m.terminations.add(&old, &s)
 	w.status, w.hasStatus = s, true
+}
+
+// lastStatus returns the status that was computed last, or else the one in the API.
+func (w *worker) lastStatus() *corev1.PodStatus {
+	switch {
+	case w.hasStatus:
+		return &w.status
+	case w.mirror != nil:
+		return &w.mirror.Status
+	}
+	return &w.pod.Status
 }
 
 // compute returns the pod's status. old is the previous one.

@@ -2,12 +2,15 @@ package pod
 
 import (
 	"cmp"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 
+	"skiff/agent/kubelet/container"
 	"skiff/agent/kubelet/fieldpath"
 )
 
@@ -71,6 +74,7 @@ type Found struct {
 	Sandbox        string
 	SandboxCreated time.Time
 	containers     []containerSnapshot
+	logDir         string
 }
 
 // Container is the state of a container in the runtime.
@@ -96,7 +100,7 @@ func (m *Manager) Find(namespace, name string) (Found, bool) {
 	if best == nil {
 		return Found{}, false
 	}
-	return Found{Pod: best.full(), Sandbox: best.sandbox, containers: best.containers}, true
+	return Found{Pod: best.full(), Sandbox: best.sandbox, containers: best.containers, logDir: m.cfg.Node.PodLogDir(best.pod)}, true
 }
 
 // Container returns the newest instance of the named container, or the one before it if previous is
@@ -114,6 +118,17 @@ func (f Found) Container(name string, previous bool) (Container, bool) {
 		return Container{Name: c.name, ID: c.id, LogPath: c.logPath, Image: c.image, Running: c.running}, true
 	}
 	return Container{}, false
+}
+
+// LostContainer returns a container that has ended, and of which only the log is left.
+func (f Found) LostContainer(name string) (Container, bool) {
+	s := findStatus(f.Pod, name)
+	if s == nil || s.State.Terminated == nil {
+		return Container{}, false
+	}
+	path := filepath.Join(f.logDir, container.LogPath(name, int(s.RestartCount)))
+	_, err := os.Stat(path)
+	return Container{Name: name, LogPath: path}, err == nil
 }
 
 // Sandboxes calls fn with every pod that has a ready sandbox, and its running containers.

@@ -26,6 +26,8 @@ type runtimeState struct {
 	// sandboxes and containers are sorted from newest to oldest.
 	sandboxes  []*runtimeapi.PodSandboxStatus
 	containers []instance
+	// lost are containers that must not run again, and that only the pod's status knows. See recallEnds.
+	lost []instance
 }
 
 // instance is a container and the ID of its sandbox.
@@ -114,11 +116,13 @@ func (r runtimeState) instance(id string) *instance {
 	return nil
 }
 
-// latest returns the newest container with that name, nil if there is none.
+// latest returns the newest container with that name, which may be a lost one, nil if there is none.
 func (r runtimeState) latest(name string) *instance {
-	for i := range r.containers {
-		if r.containers[i].Metadata.GetName() == name {
-			return &r.containers[i]
+	for _, list := range [][]instance{r.containers, r.lost} {
+		for i := range list {
+			if list[i].Metadata.GetName() == name {
+				return &list[i]
+			}
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 
 // syncSandbox creates a sandbox, once all containers in the previous one have stopped.
 func (w *worker) syncSandbox(attempt uint32) {
-	if attempt > 0 && !w.wantsSandbox() {
+	if !w.wantsSandbox() {
 		w.termination = &termination{}
 		w.syncTerminating()
 		return

@@ -153,6 +153,9 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 			return "no such container\n"
 		}
 		return ""
+	case "powercut", "rebuild", "debug", "message", "logpath":
+		out, err := w.lossCommand(args)
+		return out + fail(err)
 	case "killsandbox":
 		w.rt.KillSandbox("default", args[1])
 		return ""
@@ -318,7 +321,7 @@ func (w *world) delete(args []string) error {
 func show(pod *corev1.Pod) string {
 	s := &pod.Status
 	out := []string{strings.TrimSpace(fmt.Sprintf("%s %s %s", s.Phase, s.Reason, s.Message))}
-	for _, list := range [][]corev1.ContainerStatus{s.InitContainerStatuses, s.ContainerStatuses} {
+	for _, list := range [][]corev1.ContainerStatus{s.InitContainerStatuses, s.ContainerStatuses, s.EphemeralContainerStatuses} {
 		for i := range list {
 			c := &list[i]
 			line := fmt.Sprintf("  %s: %s restarts=%d ready=%v started=%v", c.Name, state(&c.State), c.RestartCount, c.Ready, ptr.Deref(c.Started, false))

@@ -39,6 +39,7 @@ func (w *worker) sync(ctx context.Context) {
 		w.syncOrphan()
 		return
 	}
+	w.recallEnds()
 	w.allocate()
 	w.m.cfg.Objects.Track(w.pod)
 	w.decideTermination()
