@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -87,6 +88,46 @@ func TestPowerCutAfterStart(t *testing.T) {
 			return nil
 		})
 	}
+}
+
+// TestPowerCutAfterExit cuts the power when the API knows of an exit that the runtime has not saved yet. Then the runtime
+// loses all containers.
+func TestPowerCutAfterExit(t *testing.T) {
+	t.Parallel()
+	h := host.New(t, host.Card)
+	h.Start()
+	h.ImportBox()
+	h.Kubectl("run", "web", "--image", host.BoxImage, "--", "probe", "serve")
+	h.Kubectl("run", "job", "--image", host.BoxImage, "--restart=Never", "--overrides", fmt.Sprintf(`{"spec": {
+		"initContainers": [{"name": "sidecar", "image": %[1]q, "restartPolicy": "Always", "command": ["sleep", "1000"]}],
+		"containers": [{"name": "job", "image": %[1]q, "command": ["sh", "-c", "echo logged; echo -n done >/dev/termination-log; sleep 1; sync"]}]}}`, host.BoxImage))
+	const end = ".status.containerStatuses[0].state.terminated"
+	check := func() {
+		t.Helper()
+		h.Kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/job", "--timeout=60s")
+		if got := h.Kubectl("get", "pod", "job", "-o", "jsonpath={"+end+".exitCode} {"+end+".message}"); got != "0 done" {
+			t.Errorf("the exit code and the message are %q", got)
+		}
+		if got := h.Kubectl("logs", "job", "-c", "job"); !strings.Contains(got, "logged") {
+			t.Errorf("the log is %q", got)
+		}
+	}
+	h.Kubectl("wait", "--for=jsonpath={"+end+".exitCode}=0", "pod/job", "--timeout=60s")
+	h.PowerCutWithCache()
+	h.Start()
+	check()
+
+	h.Kubectl("debug", "web", "-c", "debug", "--image", host.BoxImage, "--", "sleep", "1000")
+	h.Kubectl("wait", "--for=jsonpath={.status.ephemeralContainerStatuses[0].state.running}", "pod/web", "--timeout=60s")
+	h.PowerCut()
+	layers, _ := filepath.Glob(h.DataDir + "/containerd/*.overlayfs/snapshots")
+	if len(layers) != 1 || os.RemoveAll(layers[0]) != nil {
+		t.Fatalf("cannot remove %q", layers)
+	}
+	h.Start()
+	h.Kubectl("wait", "--for=jsonpath={.status.ephemeralContainerStatuses[0].state.terminated}", "pod/web", "--timeout=60s")
+	h.Kubectl("wait", "--for=condition=Ready", "pod/web", "--timeout=60s")
+	check()
 }
 
 const powerCutPods = `
