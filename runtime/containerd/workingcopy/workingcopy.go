@@ -48,7 +48,7 @@ func Open(diskPath, path string, options *bbolt.Options) (*Copy, error) {
 		return nil, fmt.Errorf("open %s: %w", diskPath, err)
 	}
 	c := &Copy{path: path, disk: disk}
-	if c.Loaded = missing != nil || !c.isCurrent(); c.Loaded {
+	if c.Loaded = missing != nil || !c.isCurrent() || c.saveIfMostlyFree(); c.Loaded {
 		err = c.load(options)
 	}
 	if err == nil {
@@ -91,6 +91,29 @@ func (c *Copy) isCurrent() bool {
 	return err == nil && missing == nil && (ahead == 0 || ahead == 1)
 }
 
+// smallCopy is the size up to which free pages are not worth a new copy.
+const smallCopy = 2 << 20
+
+// saveIfMostlyFree reports whether the copy mostly has free pages, which bbolt never gives back, and can be made again without
+// a loss. That goes by way of the disk, because there may be no room for a second copy. After an error, the copy stays.
+func (c *Copy) saveIfMostlyFree() bool {
+	if info, err := os.Stat(c.path); err != nil || info.Size() <= smallCopy {
+		return false
+	}
+	db, err := bbolt.Open(c.path, 0, &bbolt.Options{ReadOnly: true})
+	if err != nil {
+		return false
+	}
+	defer db.Close()
+	var mostlyFree bool
+	_ = db.View(func(tx *bbolt.Tx) error { // it only fails if db is closed
+		used := tx.Cursor().Bucket().Stats()
+		mostlyFree = int64(used.BranchAlloc+used.LeafAlloc) < tx.Size()/2
+		return nil
+	})
+	return mostlyFree && c.Save(db) == nil
+}
+
 func lastTransaction(db *bbolt.DB) (id int) {
 	_ = db.View(func(tx *bbolt.Tx) error { id = tx.ID(); return nil }) // it only fails if db is closed
 	return id
@@ -98,6 +121,7 @@ func lastTransaction(db *bbolt.DB) (id int) {
 
 // load makes a new copy, without the free pages of the database.
 func (c *Copy) load(options *bbolt.Options) error {
+	c.saved, c.packed = 0, 0 // its IDs begin anew
 	if err := errors.Join(atomicfile.Remove(c.basePath()), atomicfile.Remove(c.path)); err != nil {
 		return err
 	}

@@ -147,6 +147,31 @@ func TestRestart(t *testing.T) {
 	}
 }
 
+// TestFreePages checks that a restart gives back free pages, and keeps what was not saved.
+func TestFreePages(t *testing.T) {
+	b, rnd := newBox(t), rand.New(rand.NewPCG(1, 2))
+	for range 20 {
+		b.change(b.db, rnd)
+	}
+	b.putNoise(rnd, 2*smallCopy)
+	b.close()
+	if b.open(); b.Loaded {
+		t.Error("a copy that is in use was made again")
+	}
+	b.putNoise(rnd, 1)
+	want := b.dump(b.db)
+	b.close()
+	b.open()
+	info, err := os.Stat(b.file("run/db"))
+	if b.check(err); info.Size() > smallCopy || b.dump(b.db) != want {
+		t.Errorf("the copy has %d bytes, and\n%s\nwant\n%s", info.Size(), b.dump(b.db), want)
+	}
+	b.change(b.db, rnd)
+	if b.check(b.Save(b.db)); b.dump(b.disk) != b.dump(b.db) {
+		t.Error("a change of the new copy was not saved")
+	}
+}
+
 // TestSavePacked cuts the power after each few saves.
 func TestSavePacked(t *testing.T) {
 	b, rnd := newBox(t), rand.New(rand.NewPCG(1, 2))
