@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	apievents "github.com/containerd/containerd/api/events"
 	"github.com/containerd/containerd/v2/core/runtime"
@@ -23,6 +24,8 @@ const (
 	// An exec takes execMemory and a dozen files outside of its container, also after its client has gone. While a
 	// node has maxExecs of them, each container can only have fewExecs, which is enough for its probes.
 	execMemory, fewExecs = 1 << 20, 4
+	// execStartTimeout ends a start that hangs. CRI does not notice meanwhile that its client has gone.
+	execStartTimeout = 2 * time.Minute
 )
 
 // maxExecs is as many as fit into an eighth of the memory.
@@ -33,6 +36,8 @@ type execProcess struct {
 	*process
 	container *container
 	spec      *specs.Process
+	// weight is the number of execs that it counts as. Each has several copies of the container's variables on the heap.
+	weight int32
 }
 
 // Exec implements runtime.Task.
@@ -47,7 +52,7 @@ func (c *container) Exec(_ context.Context, id string, opts runtime.ExecOpts) (r
 	if err := json.Unmarshal(opts.Spec.GetValue(), e.spec); err != nil {
 		return nil, fmt.Errorf("read the specification of the process: %w", err)
 	}
-	e.spec.Terminal = opts.IO.Terminal
+	e.spec.Terminal, e.weight = opts.IO.Terminal, int32(1+4*len(opts.Spec.GetValue())/execMemory)
 
 	c.execMu.Lock()
 	defer c.execMu.Unlock()
@@ -57,12 +62,12 @@ func (c *container) Exec(_ context.Context, id string, opts runtime.ExecOpts) (r
 	case c.execs[id] != nil:
 		return nil, fmt.Errorf("process %s: %w", id, errdefs.ErrAlreadyExists)
 	case len(c.execs) >= fewExecs && int(c.runtime.execs.Load()) >= maxExecs():
-		return nil, fmt.Errorf("the container is already running %d commands, and the node more than %d; end some: %w", len(c.execs), maxExecs(), errdefs.ErrResourceExhausted)
+		return nil, fmt.Errorf("the container is already running %d commands, and the node has no room for more; end some: %w", len(c.execs), errdefs.ErrResourceExhausted)
 	case c.execs == nil:
 		c.execs = map[string]*execProcess{}
 	}
 	c.execs[id] = e
-	c.runtime.execs.Add(1)
+	c.runtime.execs.Add(e.weight)
 	c.runtime.publish(runtime.TaskExecAddedEventTopic, &apievents.TaskExecAdded{ContainerID: c.id, ExecID: id})
 	return e, nil
 }
@@ -82,10 +87,12 @@ func (c *container) closeExecs() {
 	c.execMu.Lock()
 	defer c.execMu.Unlock()
 	for _, e := range c.execs {
-		e.abandon()
+		if e.abandon(); !chans.IsClosed(e.started) {
+			e.currentMonitor().Abort() // runc is not in the container
+		}
 		e.stdio.endInput()
+		c.runtime.execs.Add(-e.weight)
 	}
-	c.runtime.execs.Add(-int32(len(c.execs)))
 	c.execs = nil
 }
 
@@ -96,6 +103,9 @@ func (e *execProcess) Start(ctx context.Context) error {
 		e.abandon()
 		return err
 	}
+	defer os.Remove(path) // it has all variables, and a container can have hundreds of execs
+	ctx, cancel := context.WithTimeout(ctx, execStartTimeout)
+	defer cancel()
 	if err := e.start(ctx, c.runtime, e, "exec", "--process", path, c.id); err != nil {
 		return err
 	}
@@ -148,7 +158,7 @@ func (e *execProcess) Delete(ctx context.Context) (*runtime.Exit, error) {
 	c.execMu.Lock()
 	if c.execs[e.id] == e {
 		delete(c.execs, e.id)
-		c.runtime.execs.Add(-1)
+		c.runtime.execs.Add(-e.weight)
 	}
 	c.execMu.Unlock()
 	return exit, os.RemoveAll(e.dir)

@@ -22,6 +22,8 @@ const (
 	startFailure = 128
 	// abortTimeout is how long a start that was given up may take to end.
 	abortTimeout = 5 * time.Second
+	// logInterval is how often the log of a slow runc is read.
+	logInterval = 250 * time.Millisecond
 )
 
 var errFinished = fmt.Errorf("process already finished: %w", errdefs.ErrNotFound)
@@ -70,11 +72,19 @@ func (p *process) start(ctx context.Context, r *Runtime, l lifecycle, command st
 	if !p.awaitStart(ctx) {
 		return fmt.Errorf("wait for the OCI runtime: %w", ctx.Err())
 	}
-	if p.startErr != nil {
-		log, _ := os.ReadFile(filepath.Join(p.dir, runcLog)) // there is none if runc has not run
-		return runcError(command, log, p.startErr)
+	if p.startErr == nil {
+		return nil
 	}
-	return nil
+	err := runcError(command, p.log(), p.startErr)
+	if isFull(p.dir) { // then runc cannot write its log either
+		return fmt.Errorf("%s: %w: %w", r.cfg.Dir, syscall.ENOSPC, err)
+	}
+	return err
+}
+
+func (p *process) log() []byte {
+	log, _ := os.ReadFile(filepath.Join(p.dir, runcLog)) // there is none if runc has not run
+	return log
 }
 
 func (p *process) launch(ctx context.Context, c monitor.Command, l lifecycle) error {
@@ -97,11 +107,22 @@ func (p *process) launch(ctx context.Context, c monitor.Command, l lifecycle) er
 }
 
 // awaitStart reports whether the start has ended in time. If not, it aborts the start.
+//
+// A runc that has failed cleans up, logs its error, and repeats it on the standard error of the process. CRI reads that of an exec only
+// after the start, so runc would wait forever to write a long one. It is killed, since the log has all that it has to say.
 func (p *process) awaitStart(ctx context.Context) bool {
-	select {
-	case <-p.started:
-		return true
-	case <-ctx.Done():
+	tick := time.NewTicker(logInterval)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		select {
+		case <-p.started:
+			return true
+		case <-tick.C:
+			if len(lastError(p.log())) > maxMessage {
+				p.monitor.Abort()
+			}
+		case <-ctx.Done():
+		}
 	}
 	p.monitor.Abort()
 	select {

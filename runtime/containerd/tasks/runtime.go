@@ -60,7 +60,7 @@ type Runtime struct {
 	// filters has compiled seccomp filters by the hashes of their profiles.
 	filters   *lru.Cache
 	compiling singleflight.Group
-	// execs counts those of all containers.
+	// execs is the weight of those of all containers.
 	execs atomic.Int32
 
 	mu    sync.Mutex
@@ -147,7 +147,8 @@ func (r *Runtime) Create(ctx context.Context, id string, opts runtime.CreateOpts
 		if _, err := r.cfg.StageShim(); err != nil {
 			return nil, err
 		}
-		return r.Shims.Create(ctx, id, opts)
+		t, err := r.Shims.Create(ctx, id, opts)
+		return t, shorten(err)
 	}
 	if err := identifiers.Validate(id); err != nil {
 		return nil, err

@@ -35,6 +35,7 @@ if [ "$1" = features ]; then echo '{"mountOptions":["rro"]}'; exit; fi
 shift 4
 if [ "$1" != --log ]; then echo "$1" >>"$dir/calls"; exit; fi
 echo "$3" >>"$dir/calls"
+if [ "$(cat "$dir/command")" = hang ]; then echo hanging; exec sleep 600; fi
 if [ ! -s "$dir/command" ]; then echo '{"level":"error","msg":"executable file not found"}' >"$2"; exit 1; fi
 exec 9<&0
 command=$(cat "$dir/command") # now, because the test overwrites it once runc has ended
