@@ -118,7 +118,14 @@ func startProblem(p *pod, container, message string) health.Problem {
 	if what := firstMatch(missingConfig, message); what != "" {
 		return critical.Problem("ConfigMissing", " cannot start: "+what, "create it, or correct its name in the pod")
 	}
-	return critical.Problem("ContainerCannotStart", ": container "+container+" cannot be started", "check its command and its securityContext: "+describe(p.ref)).Quoting(message)
+	advice := "check its command and its securityContext: " + describe(p.ref)
+	switch {
+	case strings.Contains(message, "no space left on device"):
+		advice = "free some space on node " + p.Spec.NodeName + ", in /run or on its disk"
+	case strings.Contains(message, "no room for its configuration"):
+		advice = "move large variables into files, or delete pods that are no longer needed"
+	}
+	return critical.Problem("ContainerCannotStart", ": container "+container+" cannot be started", advice).Quoting(message)
 }
 
 func crashProblem(c *Cluster, p *pod, spec corev1.Container, last corev1.ContainerStateTerminated) (health.Problem, bool) {
