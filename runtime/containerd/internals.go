@@ -163,6 +163,59 @@ func durableState(tx *bbolt.Tx) string {
 	return string(state)
 }
 
+// bucketAt returns the bucket at a path below b, or nil.
+func bucketAt(b *bbolt.Bucket, path ...string) *bbolt.Bucket {
+	for ; b != nil && len(path) > 0; path = path[1:] {
+		b = b.Bucket([]byte(path[0]))
+	}
+	return b
+}
+
+// countRecords returns the number of CRI's containers and sandboxes. Each sandbox is also a container with the same ID.
+func countRecords(tx *bbolt.Tx) (n int) {
+	if all := bucketAt(tx.Bucket([]byte("v1")), namespace, "containers"); all != nil {
+		_ = all.ForEachBucket(func([]byte) error { n++; return nil })
+	}
+	return n
+}
+
+// readRecords returns the record that tx has added, whose bucket has no page yet, and all others.
+func readRecords(tx *bbolt.Tx) (added record, others []record) {
+	ofCRI := bucketAt(tx.Bucket([]byte("v1")), namespace)
+	all := bucketAt(ofCRI, "containers")
+	_ = all.ForEachBucket(func(id []byte) error {
+		b := all.Bucket(id)
+		r := record{size: sizeOf(b) + sizeOf(bucketAt(ofCRI, "sandboxes", string(id)))}
+		if l := bucketAt(b, "labels"); l != nil {
+			label := func(key string) string { return string(l.Get([]byte(key))) }
+			r.namespace = label("io.kubernetes.pod.namespace")
+			r.name = label("io.kubernetes.pod.uid") + "/" + label(labels.CRIContainerdPrefix+".kind") + "/" + label("io.kubernetes.container.name")
+		}
+		if b.Root() == 0 {
+			added = r
+		} else {
+			others = append(others, r)
+		}
+		return nil
+	})
+	return added, others
+}
+
+// sizeOf returns the bytes in a bucket, which may be nil. bbolt's own statistics leave out what has not been committed.
+func sizeOf(b *bbolt.Bucket) (size int64) {
+	const header = 16
+	if b == nil {
+		return 0
+	}
+	_ = b.ForEach(func(key, value []byte) error {
+		if size += int64(header + len(key) + len(value)); value == nil {
+			size += sizeOf(b.Bucket(key))
+		}
+		return nil
+	})
+	return size
+}
+
 // isOfCRI reports whether a key that a snapshotter gets is in CRI's namespace.
 func isOfCRI(key string) bool { return strings.HasPrefix(key, namespace+"/") }
 

@@ -26,6 +26,8 @@ import (
 type metadataDB struct {
 	*bbolt.DB
 	copy *workingcopy.Copy
+	// room is the budget for the records of containers.
+	room int64
 
 	// mu is held during a transaction that writes.
 	mu sync.Mutex
@@ -79,7 +81,10 @@ func (m *metadataDB) open(l Layout) (err error) {
 	if m.copy, err = workingcopy.Open(l.metadataDB(), path, options); err != nil {
 		return err
 	}
-	if m.DB, err = bbolt.Open(path, 0o600, options); err != nil {
+	if m.room, err = recordRoom(path); err == nil {
+		m.DB, err = bbolt.Open(path, 0o600, options)
+	}
+	if err != nil {
 		return errors.Join(err, m.copy.Close())
 	}
 	m.unsaved = !m.copy.Loaded // the last process may have been killed before it could save
@@ -96,7 +101,7 @@ func (l Layout) workingCopy(database string) string {
 func (m *metadataDB) Update(change func(*bbolt.Tx) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	err := m.DB.Update(change)
+	err := m.DB.Update(withinBudget(change, m.room))
 	if err == nil {
 		err = m.View(func(tx *bbolt.Tx) error {
 			now := durableState(tx)
