@@ -104,7 +104,7 @@ func (d *Daemon) removeStoppedFiles(ctx context.Context, id string) {
 	if _, err := d.sandbox(ctx, id); err != nil {
 		return // it is not a whole ID
 	}
-	_ = os.RemoveAll(d.cfg.SandboxDir(id))
+	_ = rmtree.Remove(d.cfg.SandboxDir(id))
 	list, _ := d.services.cri.ListContainers(ctx, &runtimeapi.ListContainersRequest{Filter: &runtimeapi.ContainerFilter{
 		PodSandboxId: id, State: &runtimeapi.ContainerStateValue{State: runtimeapi.ContainerState_CONTAINER_EXITED},
 	}})

@@ -27,11 +27,11 @@ var openers = map[string]string{
 		kubelet.readFirst kubelet.osName kubelet.readComplete pluginwatcher.listSockets registry.load registry.checkHostsFile registry.apply`,
 	"it is the device of a persistent volume": `initiator.canOpen volume.fileSystem volume.deviceUsage`,
 	"Skiff or containerd makes the file, in a directory that pods do not get": `
-		containerd.reserveDiskSpace containerd.isFullForRoot containerd.startedFrom containerd.taskState containerd.readCheckpoint containerd.lockDir containerd.DataDirOf
+		containerd.reserve containerd.savedStatus containerd.record containerd.isFullForRoot containerd.startedFrom containerd.taskState containerd.readCheckpoint containerd.lockDir containerd.DataDirOf
 		containerd.fillSalvage containerd.restoreBlob containerd.removeDamagedID containerd.discard containerd.findDamagedBlob containerd.prepareDirectories
 		containerd.removeCNICache containerd.syncNetwork containerd.chooseSnapshotter csi.eachStaged image.openPullRecords images.loadRecord iscsi.others
 		localvolume.readDisks localvolume.remember logs.compress pod.restoreResize userns.New userns.write volume.keep
-		workingcopy.isCurrent workingcopy.noteBase tasks.writeJSON tasks.readJSON tasks.enterNew tasks.newInput tasks.hasWriters tasks.start tasks.reopen tasks.holdOutput tasks.open tasks.newTerminal`,
+		workingcopy.isCurrent workingcopy.noteBase tasks.writeJSON tasks.readJSON tasks.enterNew tasks.newInput tasks.hasWriters tasks.log tasks.reopen tasks.holdOutput tasks.open tasks.newTerminal`,
 	"pods only get a mount of the file or directory itself, which they cannot replace": `container.hostsMount projectquota.open`,
 	"only the node writes to the directory of permits":                                 `fence.startProgram`,
 	"the directory is new, and pods get it read-only":                                  `volume.writeContent`,

@@ -32,6 +32,8 @@ var removers = map[string]string{
 	"runtime/containerd.discard":               "the runtime's directories after damage, once the images' files are linked elsewhere and nothing is mounted",
 	"runtime/containerd.restoreImages":         "those links, once all imported images are back",
 	"runtime/containerd.removeDeletedBundles":  "the bundles of deleted containers",
+	"runtime/containerd.removeStoppedFiles":    "resolv.conf and its neighbors, of a sandbox that has stopped",
+	"runtime/containerd.removeOrphanedVolumes": "the VOLUMEs of an image, once their container has been removed",
 	"runtime/containerd.removeDir":             "the runtime's directories, at an uninstall",
 	"runtime/containerd/tasks.Delete":          "the state of a process that was executed in a container",
 	"runtime/containerd/tasks.loadContainer":   "the same, after a restart",
