@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/events"
@@ -29,6 +30,9 @@ type metadataDB struct {
 	// room is the budget for the records of containers.
 	room int64
 
+	// opened is the last writer of a blob that the current transaction has opened, nil for none.
+	opened atomic.Pointer[content.Writer]
+
 	// mu is held during a transaction that writes.
 	mu sync.Mutex
 	// durable is the last result of durableState. unsaved is true until a change of that has been saved.
@@ -51,7 +55,7 @@ func registerMetadata(db *metadataDB, c *Config) {
 			for name, s := range found {
 				snapshotters[name] = s.(snapshots.Snapshotter)
 			}
-			m := metadata.NewDB(db, blobs.(content.Store), snapshotters, metadata.WithEventsPublisher(volumeLinker{publisher.(events.Publisher), c.Layout}))
+			m := metadata.NewDB(db, blobStore{blobs.(localBlobs), db}, snapshotters, metadata.WithEventsPublisher(volumeLinker{publisher.(events.Publisher), c.Layout}))
 			if err := m.Init(ic.Context); err != nil {
 				return nil, err
 			}
@@ -101,6 +105,7 @@ func (l Layout) workingCopy(database string) string {
 func (m *metadataDB) Update(change func(*bbolt.Tx) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.opened.Store(nil)
 	err := m.DB.Update(withinBudget(change, m.room))
 	if err == nil {
 		err = m.View(func(tx *bbolt.Tx) error {
@@ -113,7 +118,31 @@ func (m *metadataDB) Update(change func(*bbolt.Tx) error) error {
 		err = m.save()
 		m.unsaved = err != nil
 	}
+	if w := m.opened.Swap(nil); w != nil && m.unsaved && err != nil {
+		_ = (*w).Close() // containerd drops it, and each later pull or import of the blob would wait for its lock forever
+	}
 	return err
+}
+
+// localBlobs is containerd's store of blobs, with the method that its garbage collector looks for.
+type localBlobs interface {
+	content.Store
+	WalkStatusRefs(context.Context, func(string) error) error
+}
+
+// blobStore tells db about the writers that it opens.
+type blobStore struct {
+	localBlobs
+	db *metadataDB
+}
+
+// Writer implements content.Ingester.
+func (s blobStore) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
+	w, err := s.localBlobs.Writer(ctx, opts...)
+	if err == nil {
+		s.db.opened.Store(&w)
+	}
+	return w, err
 }
 
 func (m *metadataDB) save() error { return m.copy.Save(m.DB) }
