@@ -90,7 +90,7 @@ type NewerError struct {
 }
 
 func (e *NewerError) Error() string {
-	return fmt.Sprintf("%s was last used by skiff %s (Kubernetes %s, data format %d), newer than this skiff %s (Kubernetes %s, data format %d): start that version or a later one; to go back, run its `skiff uninstall`, which keeps volumes and backups, and restore a backup from before the upgrade with this one; nothing was changed",
+	return fmt.Sprintf("%s was last used by skiff %s (Kubernetes %s, data format %d), newer than this skiff %s (Kubernetes %s, data format %d): start that version or a later one (going back needs a backup from before the upgrade, see docs/operations/upgrades.md); nothing was changed",
 		e.Dir, e.Marker.Skiff, e.Marker.Kubernetes, e.Marker.Format, version.Skiff, version.Kubernetes, format)
 }
 
