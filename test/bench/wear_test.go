@@ -3,6 +3,7 @@ package bench
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 
+	"skiff/store/raftlog"
 	"skiff/test/e2e/host"
 )
 
@@ -51,6 +53,7 @@ func BenchmarkWear(b *testing.B) {
 			boxes[life.name+strings.Repeat(fmt.Sprint("-", i+1), min(1, life.servers-1))] = h
 		}
 		c := connect(b, servers[0], func(archive string) { servers[0].Import(archive) })
+		c.fillJournals()
 		c.startApplications(life.pods, life.probed)
 		c.startOperators(life.operators)
 		if life.cronJob {
@@ -88,6 +91,21 @@ func startCards(b *testing.B, n int) (servers []*host.Host) {
 		servers[i].Start(flags...)
 	}
 	return servers
+}
+
+// fillJournals writes until the store reuses its journals. A new box fills them with zeros ahead of its records, which it
+// does once, and not every day.
+func (c *cluster) fillJournals() {
+	const size, journals = 64 << 10, 5
+	maps := c.client.CoreV1().ConfigMaps(namespace)
+	filler := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "filler"}, BinaryData: map[string][]byte{"data": make([]byte, size)}}
+	for range journals * raftlog.DefaultJournalSize / size {
+		rand.Read(filler.BinaryData["data"])
+		_, err := maps.Create(c.b.Context(), filler, metav1.CreateOptions{})
+		if err = cmp.Or(err, maps.Delete(c.b.Context(), filler.Name, metav1.DeleteOptions{})); err != nil {
+			c.b.Fatal(err)
+		}
+	}
 }
 
 // startApplications starts pods that write nothing themselves.
