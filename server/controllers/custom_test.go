@@ -210,17 +210,19 @@ func TestFirstBuiltInObject(t *testing.T) {
 }
 
 // TestDependentIsSeenLate checks that an owner orphans what was created before its deletion, however late the collector
-// learns of it, and nothing that was created afterwards.
+// learns of it, and what its controller was still creating, but nothing that was created long afterwards.
 func TestDependentIsSeenLate(t *testing.T) {
 	withWidgets(t, func(c *custom) {
 		owner := c.must("POST", configMaps, "metadata: {name: owner}")
 		c.must("POST", configMaps, "metadata: {name: before}")
 		c.must("DELETE", configMaps+"/owner", "propagationPolicy: Orphan")
-		c.expect(configMaps+"/owner", gone)
 		time.Sleep(2 * time.Second)
+		c.must("POST", configMaps, "metadata: {name: meanwhile, "+owner+"}")
+		c.expect(configMaps+"/owner", gone)
 		c.must("PATCH", configMaps+"/before", "metadata: {"+owner+"}")
 		c.must("POST", configMaps, "metadata: {name: after, "+owner+"}")
 		c.expect(configMaps+"/before", exists)
+		c.expect(configMaps+"/meanwhile", exists)
 		c.expect(configMaps+"/after", gone)
 	})
 }

@@ -96,7 +96,7 @@ func New(cfg Config) reconcile.Controller {
 type collector struct {
 	Config
 	graph *graph
-	// orphaned has the metav1.Time of the deletion, by identity, of the last owners that were to leave their dependents.
+	// orphaned has the last owners that were to leave their dependents, by identity, with the time.Time at which they did.
 	orphaned *lru.Cache
 
 	mu sync.Mutex

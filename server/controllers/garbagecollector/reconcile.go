@@ -24,6 +24,9 @@ import (
 // listed once and all of its dependents are known.
 const syncTimeout = 30 * time.Second
 
+// orphanGrace is how long a controller may take to notice that an owner is gone, and to stop creating dependents for it.
+const orphanGrace = time.Minute
+
 // Reconcile implements reconcile.Reconciler.
 func (c *collector) Reconcile(ctx context.Context, key string) (reconcile.Result, error) {
 	n := c.graph.node(types.UID(key))
@@ -172,11 +175,12 @@ func (c *collector) attemptToDelete(ctx context.Context, n *node) error {
 }
 
 // orphanedBy returns the owners that should have orphaned a dependent. The watches of different resources do not keep
-// step, so an owner can be gone before the graph has a dependent that was created just before its deletion.
+// step, so an owner can be gone before the graph has a dependent that was created just before its deletion. And its
+// controller may be in the middle of creating more.
 func (c *collector) orphanedBy(dependent *metav1.PartialObjectMetadata) map[types.UID]bool {
 	owners := map[types.UID]bool{}
 	for _, r := range dependent.OwnerReferences {
-		if deleted, ok := c.orphaned.Get(identityOf(r)); ok && !dependent.CreationTimestamp.After(deleted.(metav1.Time).Time) {
+		if gone, ok := c.orphaned.Get(identityOf(r)); ok && dependent.CreationTimestamp.Sub(gone.(time.Time)) < orphanGrace {
 			owners[r.UID] = true
 		}
 	}
@@ -370,7 +374,7 @@ func (c *collector) dropFinalizer(ctx context.Context, n *node, finalizer string
 		return nil
 	}
 	if finalizer == metav1.FinalizerOrphanDependents && latest.DeletionTimestamp != nil {
-		c.orphaned.Add(identity{n.gvr.Group, n.uid}, *latest.DeletionTimestamp)
+		c.orphaned.Add(identity{n.gvr.Group, n.uid}, c.Clock.Now())
 	}
 	_, err = c.patch(ctx, n, map[string]any{"resourceVersion": latest.ResourceVersion, "uid": latest.UID, "finalizers": rest})
 	return err
