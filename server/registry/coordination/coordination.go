@@ -62,9 +62,18 @@ func renewal(obj, old registry.Object) bool {
 		return false
 	}
 	a, b := *obj.(*coordinationv1.Lease), old.(*coordinationv1.Lease)
+	if revives(&a.Spec, &b.Spec) {
+		return false
+	}
 	a.TypeMeta, a.ResourceVersion, a.ManagedFields = b.TypeMeta, b.ResourceVersion, b.ManagedFields
 	a.Spec.RenewTime, a.Spec.AcquireTime = b.Spec.RenewTime, b.Spec.AcquireTime // some clients set both
 	return equality.Semantic.DeepEqual(&a, b) && a.DeletionTimestamp == nil
+}
+
+// revives reports whether a write renews a lease that had expired by its holder's clock, or had never been renewed. If that
+// were lost, validateTakeover could not tell that the lease may be in use.
+func revives(spec, old *coordinationv1.LeaseSpec) bool {
+	return spec.RenewTime != nil && durationOf(old) > 0 && (old.RenewTime == nil || spec.RenewTime.Sub(old.RenewTime.Time) > durationOf(old))
 }
 
 // lastsLong reports whether a lease has time for a renewal that waits. client-go's default is 15 s, of which the holder

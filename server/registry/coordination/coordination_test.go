@@ -48,6 +48,7 @@ func TestRenewal(t *testing.T) {
 	}{
 		"times":          {func(l *lease) { l.Spec.AcquireTime = now }, true},
 		"managed fields": {func(l *lease) { l.ManagedFields = make([]metav1.ManagedFieldsEntry, 1) }, true},
+		"expired time":   {func(l *lease) { l.Spec.RenewTime = &metav1.MicroTime{Time: now.Add(2 * time.Second)} }, false},
 		"holder":         {func(l *lease) { l.Spec.HolderIdentity = new("b") }, false},
 		"duration":       {func(l *lease) { l.Spec.LeaseDurationSeconds = new(int32(600)) }, false},
 		"annotations":    {func(l *lease) { l.Annotations = map[string]string{"a": "b"} }, false},
@@ -55,7 +56,10 @@ func TestRenewal(t *testing.T) {
 	} {
 		old := &lease{Spec: coordinationv1.LeaseSpec{HolderIdentity: new("a"), LeaseDurationSeconds: new(int32(2))}}
 		l := old.DeepCopy()
-		l.Spec.RenewTime = now
+		if l.Spec.RenewTime = now; renewal(l, old) {
+			t.Fatal("the first renewal may be lost")
+		}
+		old.Spec.RenewTime = &metav1.MicroTime{Time: now.Add(-time.Second)}
 		if tc.change(l); renewal(l, old) != tc.want {
 			t.Errorf("a change of the %s counts as a renewal: %v", name, !tc.want)
 		}
