@@ -37,7 +37,7 @@ func recordRoom(dir string) (int64, error) {
 	}
 	room := memory.Total() / 64
 	if size := int64(run.Blocks) * int64(run.Bsize); size > 0 { // 0 means no limit
-		room = min(room, size/8)
+		room = min(room, size/10) // all budgets together are three times the room
 	}
 	return max(room, minRecordRoom), nil
 }
@@ -54,8 +54,9 @@ func withinBudget(change func(*bbolt.Tx) error, room int64) func(*bbolt.Tx) erro
 	}
 }
 
-// admit returns an error unless r fits next to the others. The ordinary records of each namespace have room bytes. The large
-// ones of all namespaces share as much, and one gets half of it.
+// admit returns an error unless r fits next to the others. The ordinary records of all namespaces share twice the room, and
+// each must leave as much as it takes, so that there is always some for the next one. The large ones share the room, and one
+// namespace gets half of it.
 //
 // The kubelet keeps a container's last instance, which must not keep it from restarting. So only the largest one counts.
 func (r record) admit(others []record, room int64) error {
@@ -76,9 +77,9 @@ func (r record) admit(others []record, room int64) error {
 			ofNamespace += o.size
 		}
 	}
-	switch {
-	case !large && ofNamespace > room:
-		return r.refusal("the containers of namespace "+r.namespace, ofNamespace, room)
+	switch share := room - (ofNode-ofNamespace)/2; {
+	case !large && ofNamespace > share:
+		return r.refusal("the containers of namespace "+r.namespace, ofNamespace, max(share, 0))
 	case large && ofNamespace > room/2:
 		return r.refusal("the large containers of namespace "+r.namespace, ofNamespace, room/2)
 	case large && ofNode > room:

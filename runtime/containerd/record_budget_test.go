@@ -1,6 +1,9 @@
 package containerd
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 func TestAdmitRecord(t *testing.T) {
 	const room, small = 8 * largeRecord, largeRecord / 2
@@ -29,6 +32,25 @@ func TestAdmitRecord(t *testing.T) {
 	} {
 		if err := tc.added.admit(tc.others, room); (err == nil) != tc.fits {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// TestGreedyNamespaces lets one namespace after the other take all that it can.
+func TestGreedyNamespaces(t *testing.T) {
+	const room, size = minRecordRoom, 16 << 10
+	var all []record
+	for namespace := range 20 {
+		before := len(all)
+		for {
+			r := record{fmt.Sprint(namespace), fmt.Sprint(len(all)), size}
+			if r.admit(all, room) != nil {
+				break
+			}
+			all = append(all, r)
+		}
+		if want := room / size >> namespace; len(all)-before != want {
+			t.Errorf("namespace %d has %d records, want %d", namespace, len(all)-before, want)
 		}
 	}
 }
