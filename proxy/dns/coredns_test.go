@@ -22,6 +22,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/json"
+
+	"skiff/test/freeport"
 )
 
 // intended are the queries, as "NAME TYPE" in lower case, that Skiff answers differently on purpose.
@@ -257,7 +259,7 @@ func apiServer(t *testing.T, objects []runtime.Object) string {
 
 func startCoreDNS(t *testing.T, program, api, upstream string) string {
 	t.Helper()
-	at := fmt.Sprintf("127.0.0.1:%d", freePort(t))
+	at := fmt.Sprintf("127.0.0.1:%d", freeport.Reserve(t))
 	_, port, _ := net.SplitHostPort(at)
 	conf := filepath.Join(t.TempDir(), "Corefile")
 	text := fmt.Sprintf(`.:%s {

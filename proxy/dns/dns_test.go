@@ -24,6 +24,7 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 
 	"skiff/internal/kube/informers"
+	"skiff/test/freeport"
 )
 
 var update = flag.Bool("update", false, "rewrite the expected answers in testdata")
@@ -46,7 +47,7 @@ func serveUpstream(t *testing.T, upstream string, objects ...runtime.Object) str
 	factory.Start(t.Context())
 	factory.WaitForCacheSync(t.Context())
 	s := newServer(t, Config{Domain: "cluster.local", Listen: []netip.Addr{netip.MustParseAddr("127.0.0.1")}, Source: source})
-	s.port = freePort(t)
+	s.port = freeport.Reserve(t)
 	s.handler.hostServers = func() []string { return []string{upstream} }
 	s.handler.rotation = func(int) int { return 0 }
 	run(t, s)
@@ -74,16 +75,6 @@ func run(t *testing.T, s *Server) {
 	})
 	t.Cleanup(func() { cancel(); wg.Wait() })
 	<-ready
-}
-
-func freePort(t *testing.T) uint16 {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return uint16(l.Addr().(*net.TCPAddr).Port)
 }
 
 func startUpstream(t *testing.T, handler dns.HandlerFunc) string {

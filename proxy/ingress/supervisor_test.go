@@ -27,6 +27,7 @@ import (
 	"skiff/internal/files/atomicfile"
 	"skiff/internal/host/confine"
 	"skiff/internal/protocol/ingressconfig"
+	"skiff/test/freeport"
 )
 
 func TestMain(m *testing.M) {
@@ -93,9 +94,8 @@ func newNode(t *testing.T) *node {
 	t.Parallel()
 	n := &node{fixture: &fixture{TB: t}, secrets: cachetesting.NewFakeControllerSource(), health: &health{}}
 	t.Cleanup(n.secrets.Shutdown)
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	n.must(err)
-	n.plain, n.port = free.Addr().String(), uint16(free.Addr().(*net.TCPAddr).Port)
+	n.port = freeport.Reserve(t)
+	n.plain = fmt.Sprint("127.0.0.1:", n.port)
 	backend := n.backend(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") == "" {
 			echo(w, r)
@@ -105,7 +105,6 @@ func newNode(t *testing.T) *node {
 			_, _ = io.Copy(conn, buffered.Reader)
 		}
 	})
-	free.Close()
 	dir, err := os.MkdirTemp("", "ingress") // the path of a socket has to be short
 	n.must(err)
 	n.cfg = Config{

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -22,6 +21,7 @@ import (
 
 	"skiff/internal/files/objectstore"
 	"skiff/server/backup"
+	"skiff/test/freeport"
 )
 
 // testStorage tests a Storage.
@@ -142,7 +142,7 @@ func TestBucket(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "box"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	s3 := backup.S3{Endpoint: "http://" + freeAddress(t), AccessKey: "key", SecretKey: "secret"}
+	s3 := backup.S3{Endpoint: fmt.Sprint("http://127.0.0.1:", freeport.Reserve(t)), AccessKey: "key", SecretKey: "secret"}
 	server := exec.Command(program, "--access", "key", "--secret", "secret", "--port", strings.TrimPrefix(s3.Endpoint, "http://"), "posix", "--sidecar", t.TempDir(), dir)
 	server.Stdout, server.Stderr = t.Output(), t.Output()
 	if err := server.Start(); err != nil {
@@ -175,14 +175,4 @@ func TestBucket(t *testing.T) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-}
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }

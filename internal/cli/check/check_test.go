@@ -18,6 +18,7 @@ import (
 
 	"skiff/internal/files/datadir"
 	"skiff/proxy/overlay"
+	"skiff/test/freeport"
 )
 
 func TestRun(t *testing.T) {
@@ -69,7 +70,7 @@ func trimLines(s string) string {
 
 func newBox(t *testing.T) Box {
 	return Box{
-		DataDir: t.TempDir(), Role: datadir.Server, Ports: []Port{{netip.AddrPortFrom(netip.IPv4Unspecified(), freePort(t)), "choose another"}},
+		DataDir: t.TempDir(), Role: datadir.Server, Ports: []Port{{netip.AddrPortFrom(netip.IPv4Unspecified(), freeport.Reserve(t)), "choose another"}},
 		Node: true, DNS: true, Overlay: overlay.VXLAN,
 		Ranges:  map[string][]netip.Prefix{"cluster-cidr": {netip.MustParsePrefix("192.0.2.0/24")}},
 		Address: func() (netip.Addr, error) { return netip.MustParseAddr("127.0.0.1"), nil },
@@ -121,16 +122,6 @@ func TestPorts(t *testing.T) {
 	if r := b.ports(t.Context()); r.Verdict != OK || !strings.Contains(r.Found, " is used by this data directory's skiff, process ") {
 		t.Errorf("the port of the running server: %+v", r)
 	}
-}
-
-func freePort(t *testing.T) uint16 {
-	t.Helper()
-	l, err := net.Listen("tcp", ":0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).AddrPort().Port()
 }
 
 // TestStranger checks that the data directory is in nobody else's hands.
