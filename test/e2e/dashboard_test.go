@@ -49,6 +49,11 @@ func sure[T any](v T, err error) T {
 	return v
 }
 
+// compileBrowserTests runs once, because it replaces files that the programs of other tests may be reading.
+var compileBrowserTests = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command(filepath.Join(sure(host.ProjectRoot()), "scripts/dashboard"), "--tests").CombinedOutput()
+})
+
 // inBrowser returns the command that runs one of the dashboard's test programs on the host.
 func inBrowser(t testing.TB, h *host.Host, program string) *exec.Cmd {
 	t.Helper()
@@ -57,7 +62,7 @@ func inBrowser(t testing.TB, h *host.Host, program string) *exec.Cmd {
 		t.Skip("chromium is missing; run scripts/deps --browser")
 	}
 	root := sure(host.ProjectRoot())
-	if out, err := exec.Command(filepath.Join(root, "scripts/dashboard"), "--tests").CombinedOutput(); err != nil {
+	if out, err := compileBrowserTests(); err != nil {
 		t.Fatalf("compile the browser tests: %v\n%s", err, out)
 	}
 	cmd := h.Command(t.Context(), "node", "--enable-source-maps", filepath.Join(root, "server/dashboard/web/out", program))
