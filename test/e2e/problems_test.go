@@ -220,8 +220,14 @@ func TestProblemsOfBoxes(t *testing.T) {
 			return func() { s.check(os.Chmod(c.DataDir, 0o711)) }
 		}},
 		fault{"ForwardingOff c", func() func() {
-			c.Configure("echo 0 >/proc/sys/net/ipv4/ip_forward")
-			return func() { c.Configure("echo 1 >/proc/sys/net/ipv4/ip_forward") }
+			// Once is not enough: the overlay turns it on again whenever a link, an address or a node changes.
+			firewall := c.Command(t.Context(), "sh", "-c", "while echo 0 >/proc/sys/net/ipv4/ip_forward; do sleep 1; done")
+			s.check(firewall.Start())
+			return func() {
+				s.check(firewall.Process.Kill())
+				_ = firewall.Wait() // it was killed
+				c.Configure("echo 1 >/proc/sys/net/ipv4/ip_forward")
+			}
 		}},
 		fault{"WebhookFailing dead", s.deadWebhook("podtemplates")},
 		fault{"APIServiceUnavailable v1.gone.example.com", s.object("apiservice/v1.gone.example.com", `{apiVersion: apiregistration.k8s.io/v1, kind: APIService,

@@ -9,6 +9,6 @@ for (; ; await page.waitForTimeout(1000)) {
   const names: string[] = await page.evaluate(`
     [...document.querySelectorAll(".card button")].find((b) => b.textContent === "Show more")?.click();
     [...document.querySelectorAll("[data-problem]")].map((e) => e.dataset.problem)`);
-  const silent = await page.getByText("The server is not responding").isVisible();
+  const silent = await page.getByText("The server is not responding").first().isVisible();
   console.log(silent ? "offline" : names.join(" "));
 }
