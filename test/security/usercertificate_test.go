@@ -27,7 +27,8 @@ func TestUserCertificate(t *testing.T) {
 		script += "(\n" + string(block[1]) + ")\n" // the administrator and the user do not share a shell
 	}
 	script = strings.ReplaceAll(script, "https://SERVER:6443", h.URL())
-	r := h.Run("bash", "-c", script+"export KUBECONFIG=alice.yaml; kubectl auth whoami; kubectl get pods; kubectl -n team create configmap mine; kubectl get secrets")
+	script += "export KUBECONFIG=alice.yaml; kubectl auth whoami; kubectl get pods; kubectl -n team create configmap mine; kubectl get secrets"
+	r := h.Finish(h.Command(t.Context(), "bash", "-c", script)) // the time limit of Run is for a single command
 	if !regexp.MustCompile(`Username +alice\n`).MatchString(r.Stdout) || !strings.Contains(r.Stderr, "No resources found") || !strings.Contains(r.Stderr, `User "alice" cannot list resource "secrets"`) {
 		t.Errorf("exit code %d\n%s\n%s", r.Code, r.Stdout, r.Stderr)
 	}
