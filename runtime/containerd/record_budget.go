@@ -55,8 +55,8 @@ func withinBudget(change func(*bbolt.Tx) error, room int64) func(*bbolt.Tx) erro
 }
 
 // admit returns an error unless r fits next to the others. The ordinary records of all namespaces share twice the room, and
-// each must leave as much as it takes, so that there is always some for the next one. The large ones share the room, and one
-// namespace gets half of it.
+// each must leave as much as it takes, so that it takes about eight greedy ones to keep out the next. The large ones share the
+// room, and one namespace gets half of it.
 //
 // The kubelet keeps a container's last instance, which must not keep it from restarting. So only the largest one counts.
 func (r record) admit(others []record, room int64) error {
