@@ -236,7 +236,8 @@ func startSnapshotController(t *testing.T, server *host.Host, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server.Kubectl("apply", "--server-side", "-k", filepath.Join(csi, "snapshot-definitions"))
+	// Skiff has installed its own definitions of three of these kinds.
+	server.Kubectl("apply", "--server-side", "--force-conflicts", "-k", filepath.Join(csi, "snapshot-definitions"))
 	log, err := os.Create(filepath.Join(dir, "snapshot-controller.log"))
 	if err != nil {
 		t.Fatal(err)
