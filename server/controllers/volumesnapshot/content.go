@@ -54,7 +54,7 @@ func (r *reconciler) reconcileContent(ctx context.Context, name string) (reconci
 		}
 		// The installed controller leaves its finalizer to the driver.
 		c.Finalizers = slices.DeleteFunc(c.Finalizers, func(f string) bool {
-			return f == finalizer || f == "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection"
+			return f == finalizer || f == commonPrefix+"volumesnapshotcontent-bound-protection"
 		})
 		return reconcile.Result{}, reconcile.IgnoreNotFound(r.patch(ctx, contents, c, fields{}))
 	}

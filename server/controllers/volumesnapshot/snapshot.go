@@ -42,6 +42,7 @@ func (r *reconciler) reconcileSnapshot(ctx context.Context, key string) (reconci
 	}
 	// The installed controller cannot create the content for a volume without a CSI driver, but goes on with one that exists.
 	c, err := r.bind(ctx, s)
+	installed = installed || isTaken(s)
 	switch {
 	case installed && (err == nil || errors.Is(err, errForeign)):
 		return reconcile.Result{}, nil
@@ -55,6 +56,13 @@ func (r *reconciler) reconcileSnapshot(ctx context.Context, key string) (reconci
 		shown.Time, shown.Size = c.created().UTC().Format(time.RFC3339), c.size().String()
 	}
 	return r.report(ctx, volumeSnapshots, s, shown, nil)
+}
+
+// isTaken reports whether a snapshot is the business of the common snapshot controller alone, which may have another name,
+// run outside of the cluster, or have been removed. Its status must stay: no claim can be made from a snapshot that is not ready.
+func isTaken(s *object) bool {
+	return !slices.Contains(s.Finalizers, finalizer) &&
+		slices.ContainsFunc(s.Finalizers, func(f string) bool { return strings.HasPrefix(f, commonPrefix) })
 }
 
 func (o *object) created() time.Time {

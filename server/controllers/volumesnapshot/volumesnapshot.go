@@ -40,8 +40,10 @@ var (
 )
 
 const (
-	finalizer    = "skiff.io/volume-snapshot"
-	defaultClass = "snapshot.storage.kubernetes.io/is-default-class"
+	finalizer = "skiff.io/volume-snapshot"
+	// commonPrefix is that of the finalizers and annotations of the common snapshot controller.
+	commonPrefix = "snapshot.storage.kubernetes.io/"
+	defaultClass = commonPrefix + "is-default-class"
 	retryPeriod  = 5 * time.Second
 )
 
@@ -157,7 +159,7 @@ func (c Config) create(ctx context.Context, resource schema.GroupVersionResource
 	var u unstructured.Unstructured
 	text, err := json.Marshal(o)
 	if err = cmp.Or(err, u.UnmarshalJSON(text)); err == nil {
-		_, err = c.Dynamic.Resource(resource).Create(ctx, &u, metav1.CreateOptions{})
+		_, err = c.Dynamic.Resource(resource).Namespace(o.Namespace).Create(ctx, &u, metav1.CreateOptions{})
 	}
 	if apierrors.IsAlreadyExists(err) {
 		return nil
