@@ -134,10 +134,11 @@ func (w *worker) instanceStatus(c *corev1.Container, inst *instance, before *cor
 	case inst.State == stateRunning:
 		s.State.Running = &corev1.ContainerStateRunning{StartedAt: timeOf(inst.StartedAt)}
 	case inst.State == stateExited:
-		// The runtime sets the reason: Completed, Error or OOMKilled.
+		// The runtime sets the reason: Completed, Error or OOMKilled. It has no start time for a start that failed or
+		// was cut short, but clients subtract it from the finish time.
 		s.State.Terminated = &corev1.ContainerStateTerminated{
 			ExitCode: inst.ExitCode, Reason: inst.Reason, Message: w.terminationMessage(inst),
-			StartedAt: timeOf(inst.StartedAt), FinishedAt: timeOf(inst.FinishedAt), ContainerID: s.ContainerID,
+			StartedAt: timeOf(cmp.Or(inst.StartedAt, inst.FinishedAt)), FinishedAt: timeOf(inst.FinishedAt), ContainerID: s.ContainerID,
 		}
 		if w.wasInterrupted(inst) {
 			s.State.Terminated.Reason = reasonShutdown

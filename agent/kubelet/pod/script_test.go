@@ -340,6 +340,8 @@ func state(s *corev1.ContainerState) string {
 		return "running"
 	case s.Waiting != nil:
 		return strings.TrimSpace("waiting(" + s.Waiting.Reason + ") " + s.Waiting.Message)
+	case s.Terminated != nil && s.Terminated.StartedAt.IsZero() && !s.Terminated.FinishedAt.IsZero():
+		return "finished without a start time" // which no script expects
 	case s.Terminated != nil:
 		return strings.TrimSpace(fmt.Sprintf("terminated(%s,%d) %s", s.Terminated.Reason, s.Terminated.ExitCode, s.Terminated.Message))
 	}

@@ -145,7 +145,7 @@ func (r *Runtime) LoseState(namespace, pod, name string) bool {
 func (r *Runtime) LoseStart(namespace, pod, name string) bool {
 	return r.withRunning(namespace, pod, name, func(c *container) {
 		r.exitLocked(c, 0, "", "")
-		c.state = runtimeapi.ContainerState_CONTAINER_CREATED
+		c.state, c.started, c.finished = runtimeapi.ContainerState_CONTAINER_CREATED, 0, 0
 	})
 }
 
