@@ -136,7 +136,7 @@ func (cp *controlPlane) makeNode() error {
 	}
 	cp.node, err = node.New(conf, kubelet.Deps{
 		Client:        clientset,
-		Recorder:      cp.events.NewRecorderAs(identity.New("system:node:"+cfg.NodeName, user.NodesGroup), "kubelet"),
+		Recorder:      cp.events.NewNodeRecorder(identity.New("system:node:"+cfg.NodeName, user.NodesGroup), "kubelet", cfg.NodeName),
 		Certificate:   cp.kubelet.GetCertificate,
 		ClientCAs:     cp.state.PKI.Client.Pool,
 		ImageRelay:    own.Transport,

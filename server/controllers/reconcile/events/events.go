@@ -59,8 +59,8 @@ func (p *pendingEvent) event() *corev1.Event {
 		},
 		InvolvedObject: *p.regarding, Reason: p.reason, Message: p.message, Type: p.eventType,
 		FirstTimestamp: metav1.NewTime(p.at), LastTimestamp: metav1.NewTime(p.at), Count: 1,
-		Source:              corev1.EventSource{Component: p.from.component},
-		ReportingController: p.from.component,
+		Source:              corev1.EventSource{Component: p.from.component, Host: p.from.host},
+		ReportingController: p.from.component, ReportingInstance: p.from.host,
 	}
 }
 
@@ -107,6 +107,11 @@ func (b *Broadcaster) NewRecorderAs(u *identity.User, component string) record.E
 	return &recorder{broadcaster: b, user: u, component: component}
 }
 
+// NewNodeRecorder is like NewRecorderAs, for a component that runs on each node. Its events name the node.
+func (b *Broadcaster) NewNodeRecorder(u *identity.User, component, node string) record.EventRecorder {
+	return &recorder{broadcaster: b, user: u, component: component, host: node}
+}
+
 // Close drops unsent events and waits for the request in progress.
 func (b *Broadcaster) Close() {
 	b.mu.Lock()
@@ -121,6 +126,7 @@ type recorder struct {
 	broadcaster *Broadcaster
 	user        *identity.User
 	component   string
+	host        string
 }
 
 // Event implements record.EventRecorder.

@@ -61,6 +61,25 @@ func TestRecorder(t *testing.T) {
 	})
 }
 
+func TestNodeRecorder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := controllertest.NewEnv(t)
+		sink := events.NewBroadcaster(e.Client, e.Clock, slog.New(slog.DiscardHandler))
+		defer sink.Close()
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", Namespace: "ns"}}
+		sink.NewNodeRecorder(nil, "kubelet", "one").Event(pod, corev1.EventTypeNormal, "Started", "Container started")
+		synctest.Wait()
+
+		list, err := e.Client.CoreV1().Events("ns").List(t.Context(), metav1.ListOptions{})
+		if err != nil || len(list.Items) != 1 {
+			t.Fatalf("%d events, %v; want one", len(list.Items), err)
+		}
+		if got := list.Items[0]; got.Source != (corev1.EventSource{Component: "kubelet", Host: "one"}) || got.ReportingInstance != "one" {
+			t.Errorf("got source %+v and instance %q, want the kubelet of node one", got.Source, got.ReportingInstance)
+		}
+	})
+}
+
 // TestBurst records events while the API server does not answer.
 func TestBurst(t *testing.T) {
 	for name, tc := range map[string]struct {
