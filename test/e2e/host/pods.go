@@ -29,11 +29,13 @@ func (h *Host) HeldByPods() []string {
 		}
 	}
 	in := instance.Of(h.DataDir)
+	// The node keeps these directories mounted until it stops, so that the mounts below them propagate.
+	root := filepath.Join(h.DataDir, "kubelet")
+	ofNode := []string{filepath.Join(h.DataDir, "pods"), root, filepath.Join(root, "pods")}
 	for _, point := range h.mounts(in) {
-		if point == filepath.Join(h.DataDir, "pods") {
-			continue // the directory itself, which is a shared mount
+		if !slices.Contains(ofNode, point) {
+			held = append(held, "mount "+point)
 		}
-		held = append(held, "mount "+point)
 	}
 	patterns := []string{
 		filepath.Join(h.DataDir, "pods/*"), filepath.Join(h.DataDir, "logs/pods/*"),
