@@ -43,6 +43,12 @@ type shortage struct {
 // hit a pod which has nothing to do with the shortage. It reports whether a pod was stopped.
 func (m *Manager) reclaimDisk(ctx context.Context, t threshold, candidates []candidate, o observations) bool {
 	s := m.assess(ctx, t, candidates, o[t.signal])
+	// What was erased during the measurement is no longer anybody's, and must not be blamed on pods.
+	now := m.deps.Node.observe(ctx)
+	if !now.met(t, true) {
+		return true
+	}
+	s.missing -= max(now[t.signal].available-o[t.signal].available, 0)
 	first := slices.IndexFunc(candidates, s.isWorseThanVolumes)
 	if first < 0 && m.stopOverfull(ctx, t, s.overfull) {
 		return true

@@ -16,9 +16,14 @@ import (
 	"skiff/internal/protocol/volumeapi"
 )
 
-func (w *world) Measure(context.Context) []localvolume.Usage { return slices.Clone(w.volumes) }
-func (w *world) Users(path string) []types.UID               { return []types.UID{types.UID(filepath.Base(path))} }
-func (w *world) Hold(v localvolume.Usage)                    { w.logf("hold %s", v.Claim) }
+// Measure does not find the volumes named "purged", which are erased at that moment.
+func (w *world) Measure(context.Context) []localvolume.Usage {
+	w.volumes = slices.DeleteFunc(w.volumes, func(v localvolume.Usage) bool { return v.Claim == "purged" })
+	return slices.Clone(w.volumes)
+}
+
+func (w *world) Users(path string) []types.UID { return []types.UID{types.UID(filepath.Base(path))} }
+func (w *world) Hold(v localvolume.Usage)      { w.logf("hold %s", v.Claim) }
 
 // claim adds a volume, which the pod with the same name uses, if there is one.
 func (w *world) claim(namespace, name string, size int64, used diskusage.Usage) {
@@ -59,6 +64,7 @@ func TestWhoFillsTheDisk(t *testing.T) {
 			w.claim("mallory", "old", mib, bytes(7*gib))
 			w.volumes[1].Trashed = true
 		}, ""},
+		{"a volume that is erased during the measurement", func(w *world) { w.claim("mallory", "purged", mib, bytes(7*gib)) }, ""},
 		{"a descriptor of a volume in the trash", func(w *world) {
 			w.add("heir", 10, "", fakePod{passed: bytes(7 * gib)})
 			w.claim("mallory", "old", mib, bytes(7*gib))

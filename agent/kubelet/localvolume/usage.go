@@ -29,18 +29,18 @@ type Usage struct {
 	volumeapi.Volume
 	// Used is what the files take, and Claimed what the claim allows.
 	Used, Claimed diskusage.Usage
-	// Trashed is true if the volume is in the trash.
+	// Trashed is true if the volume is in the trash, or is being erased.
 	Trashed bool
 }
 
-// Measure returns the volumes in the selected directories, including those in the trash. It reads the metadata of their
-// files, first of the volumes that pods use. It omits volumes whose size is unknown.
+// Measure returns the volumes in the selected directories, including those in the trash and those that are being erased.
+// It reads the metadata of their files, first of the volumes that pods use. It omits volumes whose size is unknown.
 func (m *Manager) Measure(ctx context.Context, selected func(dir string) bool) []Usage {
+	dirs := slices.DeleteFunc(slices.Clone(m.dirs), func(dir directory) bool {
+		return !exists(string(dir)) || !selected(string(dir)) || !m.isPresent(dir)
+	})
 	var all []Usage
-	for _, dir := range m.dirs {
-		if !exists(string(dir)) || !selected(string(dir)) || !m.isPresent(dir) {
-			continue
-		}
+	for _, dir := range dirs {
 		for _, sub := range []string{"", trashDir} {
 			places, _ := dir.list(sub, "") // the inventory reports errors
 			for _, p := range places {
@@ -56,11 +56,25 @@ func (m *Manager) Measure(ctx context.Context, selected func(dir string) bool) [
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	slices.SortStableFunc(all, func(a, b Usage) int { return order.TrueFirst(m.cfg.InUse(a.Path), m.cfg.InUse(b.Path)) })
 	for i := range all {
-		ctx, cancel := context.WithTimeout(ctx, measureTimeout)
-		all[i].Used, _ = diskusage.Of(ctx, all[i].Path)
-		cancel()
+		all[i].measure(ctx)
+	}
+	// These are listed last, so that a volume that was purged meanwhile is among them.
+	for _, dir := range dirs {
+		places, _ := dir.list("", removedPrefix)
+		for _, p := range places {
+			u := Usage{Volume: p.describe(), Trashed: true}
+			u.Path = p.removed()
+			u.measure(ctx)
+			all = append(all, u)
+		}
 	}
 	return all
+}
+
+func (u *Usage) measure(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	u.Used, _ = diskusage.Of(ctx, u.Path)
 }
 
 // allowance returns what a claim of size bytes allows, which is the same as with project quotas.

@@ -14,6 +14,17 @@ import (
 	"skiff/internal/protocol/volumeapi"
 )
 
+// TestMeasureWhileErasing checks that a volume counts until its space is free. Otherwise, pods are evicted for it.
+func TestMeasureWhileErasing(t *testing.T) {
+	n := newNode(t, Options{})
+	path := n.create(volumeapi.Request{Name: name, Size: 1 << 20}, 3<<20)
+	must(t, place{directory(n.dir), name}.condemn(path))
+	all := n.Measure(t.Context(), func(string) bool { return true })
+	if len(all) != 1 || !all[0].Trashed || all[0].Used.Bytes < 3<<20 {
+		t.Errorf("measured %+v, want 3 MiB of a deleted volume", all)
+	}
+}
+
 func TestHold(t *testing.T) {
 	n := newNode(t, Options{})
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "data"}}
