@@ -40,7 +40,7 @@ type shortage struct {
 }
 
 // reclaimDisk stops the pods whose volumes exceed their claims, or else evicts one of the candidates, unless that would
-// hit a pod which has nothing to do with the shortage. It reports whether a pod was stopped.
+// hit a pod which has nothing to do with the shortage. It reports whether a pod was stopped, or the shortage has ended.
 func (m *Manager) reclaimDisk(ctx context.Context, t threshold, candidates []candidate, o observations) bool {
 	s := m.assess(ctx, t, candidates, o[t.signal])
 	// What was erased during the measurement is no longer anybody's, and must not be blamed on pods.

@@ -62,8 +62,8 @@ func (m *Manager) Measure(ctx context.Context, selected func(dir string) bool) [
 	for _, dir := range dirs {
 		places, _ := dir.list("", removedPrefix)
 		for _, p := range places {
-			u := Usage{Volume: p.describe(), Trashed: true}
-			u.Path = p.removed()
+			// It has no namespace, whose other volumes would be blamed for it.
+			u := Usage{Volume: volumeapi.Volume{Path: p.removed()}, Trashed: true}
 			u.measure(ctx)
 			all = append(all, u)
 		}

@@ -20,8 +20,8 @@ func TestMeasureWhileErasing(t *testing.T) {
 	path := n.create(volumeapi.Request{Name: name, Size: 1 << 20}, 3<<20)
 	must(t, place{directory(n.dir), name}.condemn(path))
 	all := n.Measure(t.Context(), func(string) bool { return true })
-	if len(all) != 1 || !all[0].Trashed || all[0].Used.Bytes < 3<<20 {
-		t.Errorf("measured %+v, want 3 MiB of a deleted volume", all)
+	if len(all) != 1 || !all[0].Trashed || all[0].Used.Bytes < 3<<20 || all[0].Namespace != "" {
+		t.Errorf("measured %+v, want 3 MiB of a deleted volume in no namespace", all)
 	}
 }
 
