@@ -26,6 +26,8 @@ type cluster struct {
 	boxes       map[string]*box
 	// volumes has the name of the app as its key.
 	volumes map[string]*volume
+	// firstNodes has the node on which each app was created.
+	firstNodes map[string]string
 	// backups has the box that made each.
 	backups map[string]*box
 	image   string
@@ -64,7 +66,10 @@ var actions = map[string]func(*cluster, model.Step){
 
 func newCluster(r *trial) *cluster {
 	w := model.NewWorld()
-	return &cluster{trial: r, nas: r.TempDir(), world: w, next: w, boxes: map[string]*box{}, volumes: map[string]*volume{}, backups: map[string]*box{}}
+	return &cluster{
+		trial: r, nas: r.TempDir(), world: w, next: w,
+		boxes: map[string]*box{}, volumes: map[string]*volume{}, firstNodes: map[string]string{}, backups: map[string]*box{},
+	}
 }
 
 // create starts the boxes of the model's first state. They run $SKIFF_BEFORE, if that is set.

@@ -1,6 +1,7 @@
 package mistakes
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -54,14 +55,16 @@ spec:
   volumes: [{name: data, persistentVolumeClaim: {claimName: %[2]s}}]
 `
 
-// objects returns the YAML of apps.
+// objects returns the YAML of apps. It stays the same when their volumes move: a copy of an edition must not
+// differ from the original, and the node selector of a pod is immutable.
 func (c *cluster) objects(apps ...string) (text string) {
 	for _, app := range apps {
 		namespace, name, _ := strings.Cut(app, "/")
 		if doc := fmt.Sprintf(namespaceYAML, namespace); !strings.Contains(text, doc) {
 			text += doc
 		}
-		text += fmt.Sprintf(appYAML, namespace, name, c.next.Volumes[app].Node)
+		c.firstNodes[app] = cmp.Or(c.firstNodes[app], c.next.Volumes[app].Node)
+		text += fmt.Sprintf(appYAML, namespace, name, c.firstNodes[app])
 	}
 	return text
 }
