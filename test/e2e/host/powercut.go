@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skiff/internal/host/wellknown"
 	"skiff/runtime/instance"
 )
 
@@ -35,6 +36,10 @@ func (h *Host) PowerCut() {
 func (h *Host) PowerCutWithCache() {
 	h.t.Helper()
 	h.Kill()
+	// Once the disk has been replaced, nothing would recognize these mounts as the host's.
+	if err := wellknown.Unmount(h.DataDir); err != nil {
+		h.t.Fatal(err)
+	}
 	dir, err := os.Open(h.DataDir)
 	if err != nil {
 		h.t.Fatal(err)
