@@ -247,9 +247,11 @@ func (s *Store) transferLeadership(ctx context.Context) {
 
 // becomeLeader prepares the state for writes and linearizable reads.
 func (s *Store) becomeLeader(ctx context.Context) {
-	if err := s.raft.Barrier(0).Error(); err != nil {
+	index, err := s.barrier()
+	if err != nil {
 		return // leadership was lost again, which causes another notification
 	}
+	s.readable.raise(index)
 	if s.fsm.NeedsAdvance() && !s.advanceRevision() {
 		return
 	}

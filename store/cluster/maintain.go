@@ -45,6 +45,7 @@ func (s *snapshotTrigger) add(entries, bytes int, state func() int64) {
 
 // applied is called by the state machine after each batch.
 func (s *Store) applied(entries, bytes int) {
+	s.readable.raise(s.fsm.Applied())
 	s.metrics.applied(entries)
 	s.snapshotTrigger.add(entries, bytes, s.fsm.Size)
 	if s.reserve.count(&s.reserve.applied, bytes) {

@@ -20,6 +20,18 @@ func firstEntry(configuration raft.Configuration) *raft.Log {
 	return &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configuration)}
 }
 
+// barrier waits until all earlier entries are applied, and returns the index of its own entry.
+//
+// The future of a barrier is that of a log entry (Barrier in api.go). Barriers and the first entry of a term are the
+// only ones that the state machine does not get (runFSM in fsm.go).
+func (s *Store) barrier() (uint64, error) {
+	future := s.raft.Barrier(0).(raft.IndexFuture)
+	if err := future.Error(); err != nil {
+		return 0, err
+	}
+	return future.Index(), nil
+}
+
 // stateSnapshots is a raft.SnapshotStore whose newest snapshot, when raft starts, is the state
 // file. Raft then neither reads nor applies the log up to there, which would take most of a
 // start.

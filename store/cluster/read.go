@@ -80,9 +80,8 @@ func (s *Store) prepareRead(ctx context.Context, opts store.ReadOptions) error {
 	return s.fsm.State().Wait(ctx, opts.MinRevision)
 }
 
-// readBarrier waits until the local state has everything that was acknowledged before the call. A
-// leader has applied what earlier leaders acknowledged, and acknowledges only what it has applied,
-// so it only has to verify that it still leads. A single server need not ask others.
+// readBarrier waits until the local state has everything that any server acknowledged or showed to a client before
+// the call. A single server has: it acknowledges only what it has applied.
 func (s *Store) readBarrier(ctx context.Context) error {
 	if s.isSingleServer() {
 		if who, err := s.leader(ctx); err != nil || who.local {
@@ -127,15 +126,22 @@ func (s *Store) leaderRevision() (int64, error) {
 	}
 }
 
-// verifiedRevision returns this server's revision if a majority still follows it.
+// verifiedRevision returns this server's revision if a majority still follows it. The revision includes all that was
+// committed before the call, because a follower may have applied that first, and shown it to a client (ReadIndex, section
+// 6.4 of Ongaro's dissertation).
 func (s *Store) verifiedRevision(ctx context.Context) (int64, error) {
-	revision := s.Revision()
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	committed := s.raft.CommitIndex()
 	err := s.await(ctx, s.raft.VerifyLeader)
+	if err == nil {
+		err = s.readable.wait(ctx, committed)
+	}
 	switch {
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return 0, store.ErrClosed
 	case err != nil:
 		return 0, rpc.ErrNotLeader
 	}
-	return revision, nil
+	return s.Revision(), nil
 }

@@ -51,6 +51,8 @@ type Store struct {
 	health          serverHealth
 	lineage         lineage
 	snapshotTrigger snapshotTrigger
+	// readable is the index up to which the state has the log's changes.
+	readable watermark
 	// appendMu is read-locked to append to the log, so that leadership is transferred when nothing
 	// is in flight. After appendsClosed is set, nothing is appended.
 	appendMu      sync.RWMutex
