@@ -23,7 +23,7 @@ func firstEntry(configuration raft.Configuration) *raft.Log {
 // barrier waits until all earlier entries are applied, and returns the index of its own entry.
 //
 // The future of a barrier is that of a log entry (Barrier in api.go). Barriers and the first entry of a term are the
-// only ones that the state machine does not get (runFSM in fsm.go).
+// only ones that the state machine does not get (runFSM in fsm.go). TestReadAfterElection depends on both.
 func (s *Store) barrier() (uint64, error) {
 	future := s.raft.Barrier(0).(raft.IndexFuture)
 	if err := future.Error(); err != nil {

@@ -81,7 +81,7 @@ func (s *Store) prepareRead(ctx context.Context, opts store.ReadOptions) error {
 }
 
 // readBarrier waits until the local state has everything that any server acknowledged or showed to a client before
-// the call. A single server has: it acknowledges only what it has applied.
+// the call. A single server need not wait, because it acknowledges only what it has applied.
 func (s *Store) readBarrier(ctx context.Context) error {
 	if s.isSingleServer() {
 		if who, err := s.leader(ctx); err != nil || who.local {
