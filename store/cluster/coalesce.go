@@ -7,23 +7,23 @@ import (
 
 // coalescer lets concurrent callers share the result of one call. A caller that arrives during a
 // call waits for the next one, because the result must not be older than its request.
-type coalescer struct {
+type coalescer[T any] struct {
 	mu      sync.Mutex
 	running bool
-	next    *coalescedCall
+	next    *coalescedCall[T]
 }
 
-type coalescedCall struct {
-	done     chan struct{}
-	revision int64
-	err      error
+type coalescedCall[T any] struct {
+	done   chan struct{}
+	result T
+	err    error
 }
 
 // do returns the result of a call of ask that began after do was called.
-func (c *coalescer) do(ctx context.Context, ask func() (int64, error)) (int64, error) {
+func (c *coalescer[T]) do(ctx context.Context, ask func() (T, error)) (T, error) {
 	c.mu.Lock()
 	if c.next == nil {
-		c.next = &coalescedCall{done: make(chan struct{})}
+		c.next = &coalescedCall[T]{done: make(chan struct{})}
 	}
 	mine := c.next
 	if !c.running {
@@ -33,14 +33,15 @@ func (c *coalescer) do(ctx context.Context, ask func() (int64, error)) (int64, e
 	c.mu.Unlock()
 	select {
 	case <-mine.done:
-		return mine.revision, mine.err
+		return mine.result, mine.err
 	case <-ctx.Done():
-		return 0, ctx.Err()
+		var none T
+		return none, ctx.Err()
 	}
 }
 
 // run calls ask until no caller is waiting.
-func (c *coalescer) run(ask func() (int64, error)) {
+func (c *coalescer[T]) run(ask func() (T, error)) {
 	for {
 		c.mu.Lock()
 		current := c.next
@@ -50,7 +51,7 @@ func (c *coalescer) run(ask func() (int64, error)) {
 		if current == nil {
 			return
 		}
-		current.revision, current.err = ask()
+		current.result, current.err = ask()
 		close(current.done)
 	}
 }

@@ -25,7 +25,7 @@ type leader struct {
 	// local is set if this server leads, and has applied everything that earlier leaders have
 	// acknowledged.
 	local bool
-	// term distinguishes separate periods in which this server leads.
+	// term is raft's term if local is set.
 	term uint64
 }
 
@@ -35,8 +35,6 @@ type leadership struct {
 	// different leader.
 	notify   <-chan bool
 	observed chan raft.Observation
-	// terms counts how often this server has led. Only watchLeadership uses it.
-	terms uint64
 
 	mu     sync.Mutex
 	leader leader
@@ -247,8 +245,9 @@ func (s *Store) transferLeadership(ctx context.Context) {
 
 // becomeLeader prepares the state for writes and linearizable reads.
 func (s *Store) becomeLeader(ctx context.Context) {
+	term := s.raft.CurrentTerm()
 	index, err := s.barrier()
-	if err != nil {
+	if err != nil || s.raft.CurrentTerm() != term {
 		return // leadership was lost again, which causes another notification
 	}
 	s.readable.raise(index)
@@ -256,8 +255,7 @@ func (s *Store) becomeLeader(ctx context.Context) {
 		return
 	}
 	if ctx.Err() == nil {
-		s.leadership.terms++
-		s.leadership.set(leader{id: s.self(), local: true, term: s.leadership.terms})
+		s.leadership.set(leader{id: s.self(), local: true, term: term})
 	}
 }
 

@@ -141,15 +141,23 @@ func (p *closingPipeline) Close() error {
 	return p.AppendPipeline.Close()
 }
 
+// heartbeatRequest returns a heartbeat like raft's own. A server accepts it unless it knows a later term (heartbeat in
+// replication.go, appendEntries in raft.go).
+func heartbeatRequest(term uint64, leader raft.ServerID, address []byte) *raft.AppendEntriesRequest {
+	return &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: address},
+		Term:      term, Leader: address,
+	}
+}
+
 // commitRequest returns the message that raft's leader sends when it has no new entries, with last,
 // the last committed entry, as the previous entry. A follower that has this entry also has the
 // leader's entries before it, and applies them. Other followers reject the request (appendEntries
 // in raft.go).
 func commitRequest(term uint64, last *raft.Log, leader raft.ServerID, address []byte) *raft.AppendEntriesRequest {
-	return &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: address},
-		Term:      term, Leader: address, PrevLogEntry: last.Index, PrevLogTerm: last.Term, LeaderCommitIndex: last.Index,
-	}
+	r := heartbeatRequest(term, leader, address)
+	r.PrevLogEntry, r.PrevLogTerm, r.LeaderCommitIndex = last.Index, last.Term, last.Index
+	return r
 }
 
 // checkLeaderNow makes raft check immediately whether it has heard from a leader in time. Raft
@@ -188,7 +196,7 @@ func (s *Store) setHeartbeatInterval(leads bool) {
 // goroutines that Close does not wait for before it shuts raft down.
 //
 // Raft never answers what is still in one of its buffered channels at that time, and its main loop answers nothing
-// while it waits for the disk (VerifyLeader in api.go, dispatchLogs in raft.go).
+// while it waits for the disk (initiateLeadershipTransfer and dispatchLogs in raft.go).
 func (s *Store) await(ctx context.Context, request func() raft.Future) error {
 	select {
 	case <-s.closing:

@@ -145,7 +145,7 @@ func TestHeartbeatsPassBy(t *testing.T) {
 	address := from.EncodePeer("a", from.LocalAddr())
 	last := &raft.Log{Index: 7, Term: 1}
 	for name, request := range map[string]*raft.AppendEntriesRequest{
-		"heartbeat": {RPCHeader: raft.RPCHeader{Addr: address}, Term: 1, Leader: address},
+		"heartbeat": heartbeatRequest(1, "a", address),
 		"commit":    commitRequest(1, last, "a", address),
 		"first":     {RPCHeader: raft.RPCHeader{Addr: address}, Term: 1, Leader: address, Entries: []*raft.Log{last}},
 		"previous":  {RPCHeader: raft.RPCHeader{Addr: address}, Term: 1, Leader: address, PrevLogEntry: 7, PrevLogTerm: 1},

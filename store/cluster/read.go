@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"skiff/store"
 	"skiff/store/rpc"
 )
@@ -107,7 +105,9 @@ func (s *Store) leaderRevision() (int64, error) {
 	defer cancel()
 	for t := (leaderRetry{}); ; {
 		who, err := s.leader(ctx)
-		if err != nil {
+		if errors.Is(err, context.DeadlineExceeded) { // the leader was lost after the call began
+			return 0, s.unavailable()
+		} else if err != nil {
 			return 0, err
 		}
 		var revision int64
@@ -130,17 +130,14 @@ func (s *Store) leaderRevision() (int64, error) {
 // committed before the call, because a follower may have applied that first, and shown it to a client (ReadIndex, section
 // 6.4 of Ongaro's dissertation).
 func (s *Store) verifiedRevision(ctx context.Context) (int64, error) {
+	who, changed, err := s.leadership.state()
+	if err != nil {
+		return 0, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	committed := s.raft.CommitIndex()
-	err := s.await(ctx, s.raft.VerifyLeader)
-	if err == nil {
-		err = s.readable.wait(ctx, committed)
-	}
-	switch {
-	case errors.Is(err, raft.ErrRaftShutdown):
-		return 0, store.ErrClosed
-	case err != nil:
+	if !who.local || s.confirmLeadership(ctx, who.term, changed) != nil || s.readable.wait(ctx, committed) != nil {
 		return 0, rpc.ErrNotLeader
 	}
 	return s.Revision(), nil

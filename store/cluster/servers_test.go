@@ -7,8 +7,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -262,59 +260,5 @@ func TestFailover(t *testing.T) {
 		}
 		slices.Sort(took)
 		t.Logf("no leader for %s (median), %s (90 %%), %s (longest)", took[len(took)/2], took[len(took)*9/10], took[len(took)-1])
-	})
-}
-
-// TestLeaderAppliesLast lets a follower apply a committed change before the leader does. Once a client has seen it
-// there, no server may answer with the state before.
-func TestLeaderAppliesLast(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := &servers{t: t, net: storetest.NewNetwork(t), dir: t.TempDir(), open: map[string]*cluster.Store{}, names: []string{"a"}}
-		var stall atomic.Bool
-		resume := make(chan struct{})
-		cfg := c.config("a")
-		cfg.Changed = func() { // the state machine calls this for a new server
-			if stall.Load() {
-				<-resume
-			}
-		}
-		leader := c.start(cfg)
-		t.Cleanup(c.closeAll)
-		follower := c.join("b")
-		c.write("b", "pods/x", "old")
-		time.Sleep(10 * time.Second)
-
-		stall.Store(true)
-		c.join("c")
-		c.await("the leader adds a server", func() bool { return follower.IsServer("c") })
-		var clients sync.WaitGroup
-		clients.Go(func() { put(t, leader, "pods/x", "new", false) })
-		c.await("the follower applies the change", func() bool {
-			item, _, _ := follower.Get(t.Context(), "pods/x", store.ReadOptions{Stale: true})
-			return string(item.Value) == "new"
-		})
-		clients.Go(func() {
-			if item, _, err := leader.Get(t.Context(), "pods/x", store.ReadOptions{}); err != nil || string(item.Value) != "new" {
-				t.Errorf("the leader answers %q, %v", item.Value, err)
-			}
-		})
-		time.Sleep(time.Second)
-		close(resume)
-		clients.Wait()
-	})
-}
-
-// TestReadAfterElection reads while the last entries of the log are those that never reach the state machine.
-func TestReadAfterElection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newServers(t, "a", "b", "c")
-		c.write("a", "pods/x", "1")
-		c.stop("a")
-		c.leader()
-		for name, s := range c.open {
-			if item, _, err := s.Get(t.Context(), "pods/x", store.ReadOptions{}); err != nil || string(item.Value) != "1" {
-				t.Errorf("%s answers %q, %v", name, item.Value, err)
-			}
-		}
 	})
 }

@@ -47,10 +47,12 @@ type Store struct {
 	// broadcasts counts the broadcaster's requests in flight.
 	broadcasts      sync.WaitGroup
 	queue           proposalQueue
-	reads           coalescer
+	reads           coalescer[int64]
 	health          serverHealth
 	lineage         lineage
 	snapshotTrigger snapshotTrigger
+	// heartbeats has a *coalescer[uint64] for each raft.ServerID that confirmLeadership has asked.
+	heartbeats sync.Map
 	// readable is the index up to which the state has the log's changes.
 	readable watermark
 	// appendMu is read-locked to append to the log, so that leadership is transferred when nothing
@@ -335,7 +337,8 @@ func (s *Store) connect(log hclog.Logger) raft.Transport {
 	}
 	s.peers = rpc.New(s.cfg.Network, s.id.Cluster, s.handleRequest, s.handleForeign, s.log)
 	s.transport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: s.peers.Raft(), MaxPool: 2, Timeout: raftTimeout, Logger: log, MsgpackUseNewTimeFormat: true,
+		// One connection each for raft's heartbeats, those of reads, and the commit index.
+		Stream: s.peers.Raft(), MaxPool: 3, Timeout: raftTimeout, Logger: log, MsgpackUseNewTimeFormat: true,
 	})
 	return &retryTransport{transport: s.transport, shouldWait: s.isFollower, outages: map[raft.ServerID]*outage{}}
 }

@@ -60,6 +60,9 @@ func (n *Network) Cut(from, to []string) {
 	})
 }
 
+// Reconnect ends the interruption from one host to another.
+func (n *Network) Reconnect(from, to string) { n.change(func() { delete(n.cut, [2]string{from, to}) }) }
+
 // Heal removes all interruptions.
 func (n *Network) Heal() { n.change(func() { clear(n.cut) }) }
 
