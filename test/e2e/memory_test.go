@@ -2,11 +2,16 @@ package e2e
 
 import (
 	"debug/elf"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"skiff/test/e2e/host"
 )
@@ -51,6 +56,23 @@ func memory(t *testing.T, pid int, field string) int {
 		t.Fatal(err)
 	}
 	return kib
+}
+
+// uncachedCopy returns a copy of an executable that is not in the page cache, so that its pages count towards the
+// memory limit of the process that runs it.
+func uncachedCopy(t *testing.T, executable string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), filepath.Base(executable))
+	// Not in this process: other tests' children would inherit the open file, which could then not be executed.
+	if out, err := exec.Command("cp", executable, path).CombinedOutput(); err != nil {
+		t.Fatalf("cp: %v: %s", err, out)
+	}
+	f := sure(os.Open(path))
+	defer f.Close()
+	if err := errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
 
 // mappedInSmallPieces fails the test if the kernel can map a process's executable in units of 2

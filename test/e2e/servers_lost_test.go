@@ -96,11 +96,13 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// TestWitness checks that two servers and a witness survive the loss of either server.
+// TestWitness checks that two servers and a witness survive the loss of either server, with no more memory for the
+// witness than the documentation asks for.
 func TestWitness(t *testing.T) {
 	t.Parallel()
 	lan := host.NewNetwork(t)
-	one, two, small := host.New(t, host.Config{Network: lan, NodeName: "one"}), host.New(t, host.Config{Network: lan, NodeName: "two"}), host.New(t, host.Config{Network: lan, NodeName: "small"})
+	one, two := host.New(t, host.Config{Network: lan, NodeName: "one"}), host.New(t, host.Config{Network: lan, NodeName: "two"})
+	small := host.New(t, host.Config{Network: lan, NodeName: "small", Memory: 32 << 20})
 	refused(t, small.Run("skiff", "server", "--witness"), 1, `^skiff: witness: a witness joins an existing cluster: set --server and --token, .*$`)
 	one.Start()
 	for _, h := range []*host.Host{two, small} {
@@ -108,6 +110,7 @@ func TestWitness(t *testing.T) {
 		join := []string{"--server", one.URL(), "--token", token}
 		if h == small {
 			join = append(join, "--witness")
+			h.Binary = uncachedCopy(t, h.Binary)
 		}
 		h.Start(join...)
 	}
@@ -126,10 +129,4 @@ func TestWitness(t *testing.T) {
 	if got := one.Kubectl("get", "nodes", "-o", "jsonpath={.items[*].metadata.name}"); got != "one two" {
 		t.Errorf("the nodes are %s", got)
 	}
-	eventually(t, "the witness uses little memory", func() error {
-		if now := memory(t, small.PID(), "VmRSS"); now > 25<<10 {
-			return fmt.Errorf("%d KiB are resident, %d KiB of them anonymous", now, memory(t, small.PID(), "RssAnon"))
-		}
-		return nil
-	})
 }
