@@ -10,16 +10,21 @@ import (
 	"skiff/store/rpc"
 )
 
-// confirmPause keeps a stream of reads from flooding a server that is down with connections.
-const confirmPause = heartbeatTimeout / 10
+const (
+	// confirmTimeout ends a round of heartbeats early enough for the read to try again, because the voters may have changed.
+	confirmTimeout = 2 * heartbeatTimeout
+	// confirmPause keeps a stream of reads from flooding a server that is down with connections.
+	confirmPause = heartbeatTimeout / 10
+)
 
 // confirmLeadership returns nil once a majority of the voters has accepted a heartbeat of term that was sent after the
-// call began, so no later leader existed then. It returns rpc.ErrNotLeader when ctx ends or lost is closed.
+// call began, so no later leader existed then. It returns rpc.ErrNotLeader when ctx ends, when lost is closed, or after
+// confirmTimeout.
 //
 // raft's VerifyLeader does not prove that. It counts servers without a vote, and answers that were already on their way,
 // which are what a leader reads first after it has been paused and replaced.
 func (s *Store) confirmLeadership(ctx context.Context, term uint64, lost <-chan struct{}) error {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	voters := slices.DeleteFunc(slices.Clone(s.servers()), func(server raft.Server) bool { return server.Suffrage != raft.Voter })
 	accepted := make(chan struct{}, len(voters))

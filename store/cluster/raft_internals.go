@@ -68,21 +68,28 @@ func storeFailed(request *raft.AppendEntriesRequest, response *raft.AppendEntrie
 	return !response.Success && !response.NoRetryBackoff && response.Term <= request.Term
 }
 
-// closingPipeline is a raft.AppendPipeline that closes itself when a request fails.
+// responder returns the server that has sent a response. Only those to requests for entries and votes name it (appendEntries,
+// requestVote and requestPreVote in raft.go).
+func responder(response raft.WithRPCHeader) raft.ServerID {
+	return raft.ServerID(response.GetRPCHeader().ID)
+}
+
+// closingPipeline is a raft.AppendPipeline that closes itself when a request fails, or another server than follower answers.
 //
 // Raft stops reading responses at the first failure, but may send further requests before its sender notices that. The
 // sender then waits for room in the pipeline for ever: the follower gets heartbeats but no entries, and raft cannot shut
 // down (pipelineReplicate and pipelineDecode in replication.go).
 type closingPipeline struct {
 	raft.AppendPipeline
+	follower  raft.ServerID
 	responses chan raft.AppendFuture
 	stopped   <-chan struct{}
 	stop      context.CancelFunc
 }
 
-func closeOnFailure(inner raft.AppendPipeline) raft.AppendPipeline {
+func closeOnFailure(inner raft.AppendPipeline, follower raft.ServerID) raft.AppendPipeline {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &closingPipeline{inner, make(chan raft.AppendFuture), ctx.Done(), stop}
+	p := &closingPipeline{inner, follower, make(chan raft.AppendFuture), ctx.Done(), stop}
 	go func() {
 		for p.relay(ctx) {
 		}
@@ -95,6 +102,9 @@ func closeOnFailure(inner raft.AppendPipeline) raft.AppendPipeline {
 func (p *closingPipeline) relay(ctx context.Context) bool {
 	select {
 	case f := <-p.AppendPipeline.Consumer():
+		if responder(f.Response()) != p.follower {
+			f.Response().Success = false
+		}
 		select {
 		case p.responses <- f:
 			return f.Response().Success

@@ -309,14 +309,14 @@ func TestPipelineAfterFailure(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var network transport = raft.NewNetworkTransport(make(pipeToSelf), 1, raftTimeout, io.Discard)
 			if wrapped {
-				network = &retryTransport{transport: network}
+				network = checkIdentities(network)
 			}
 			defer network.Close()
 			go func() {
 				for n := 0; ; n++ {
 					select {
 					case request := <-network.Consumer():
-						request.Respond(&raft.AppendEntriesResponse{Success: n < 3}, nil)
+						request.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ID: []byte("self")}, Success: n < 3}, nil)
 					case <-t.Context().Done():
 						return
 					}
@@ -345,6 +345,26 @@ func TestPipelineAfterFailure(t *testing.T) {
 	}
 }
 
+func TestPipelineToAnotherServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := checkIdentities(raft.NewNetworkTransport(make(pipeToSelf), 1, raftTimeout, io.Discard))
+		defer network.Close()
+		p, err := network.AppendEntriesPipeline("b", "self")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer p.Close()
+		if _, err := p.AppendEntries(&raft.AppendEntriesRequest{PrevLogEntry: 1}, &raft.AppendEntriesResponse{}); err != nil {
+			t.Fatal(err)
+		}
+		request := <-network.Consumer()
+		request.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ID: []byte("c")}, Success: true}, nil)
+		if (<-p.Consumer()).Response().Success {
+			t.Error("the answer of c counts for b")
+		}
+	})
+}
+
 type brokenPipeline struct{ raft.AppendPipeline }
 
 func (brokenPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
@@ -355,7 +375,7 @@ func (brokenPipeline) Close() error                       { return nil }
 
 func TestPipelineCannotSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := closeOnFailure(brokenPipeline{})
+		p := closeOnFailure(brokenPipeline{}, "b")
 		go func() {
 			for range 2 { // nobody reads the second response
 				if _, err := p.AppendEntries(&raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{}); err != nil {

@@ -74,14 +74,6 @@ func (r *retryTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 	}
 }
 
-func (r *retryTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := r.transport.AppendEntriesPipeline(id, to)
-	if err != nil {
-		return nil, err
-	}
-	return closeOnFailure(p), nil
-}
-
 func (r *retryTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, answer *raft.InstallSnapshotResponse, data io.Reader) error {
 	err := r.transport.InstallSnapshot(id, to, args, answer, data)
 	if err != nil {

@@ -40,7 +40,7 @@ type Store struct {
 
 	// peers and transport are nil without a Config.Network.
 	peers     *rpc.Transport
-	transport *raft.NetworkTransport
+	transport transport
 
 	leadership  leadership
 	broadcaster commitBroadcaster
@@ -336,10 +336,10 @@ func (s *Store) connect(log hclog.Logger) raft.Transport {
 		return transport
 	}
 	s.peers = rpc.New(s.cfg.Network, s.id.Cluster, s.handleRequest, s.handleForeign, s.log)
-	s.transport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	s.transport = checkIdentities(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		// One connection each for raft's heartbeats, those of reads, and the commit index.
 		Stream: s.peers.Raft(), MaxPool: 3, Timeout: raftTimeout, Logger: log, MsgpackUseNewTimeFormat: true,
-	})
+	}))
 	return &retryTransport{transport: s.transport, shouldWait: s.isFollower, outages: map[raft.ServerID]*outage{}}
 }
 

@@ -49,6 +49,11 @@ func (n *Network) Host(name string) *Host {
 	return h
 }
 
+// Reassign gives the address of a host that is gone to another one, which also keeps its own.
+func (n *Network) Reassign(address, host string) {
+	n.change(func() { n.hosts[address] = n.hosts[host] })
+}
+
 // Cut interrupts the network from all hosts of one list to all hosts of the other.
 func (n *Network) Cut(from, to []string) {
 	n.change(func() {
