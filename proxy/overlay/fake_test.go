@@ -29,6 +29,9 @@ func newFake(u Underlay) *fake {
 // Read implements Kernel.
 func (f *fake) Read() (State, Underlay, error) { return maps.Clone(f.state), f.underlay, nil }
 
+// EnableForwarding implements Kernel.
+func (*fake) EnableForwarding(netip.Addr) error { return nil }
+
 // Add implements Kernel.
 func (f *fake) Add(i Item) error {
 	if _, there := f.state[i.Key()]; there {

@@ -38,6 +38,11 @@ func (k *kernelTables) close() {
 	}
 }
 
+// EnableForwarding implements Kernel.
+func (*kernelTables) EnableForwarding(family netip.Addr) error {
+	return hostnet.EnableForwarding(family)
+}
+
 // Read implements Kernel.
 func (k *kernelTables) Read() (State, Underlay, error) {
 	links, err := k.links()

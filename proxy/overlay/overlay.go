@@ -18,7 +18,6 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/flowcontrol"
 
-	"skiff/internal/host/hostnet"
 	"skiff/internal/kube/informers"
 )
 
@@ -211,7 +210,7 @@ func (o *Overlay) sync(ctx context.Context) error {
 	o.have = want
 	if len(want) > 0 {
 		for _, b := range self.PodCIDRs {
-			err = errors.Join(err, hostnet.EnableForwarding(b.Addr()))
+			err = errors.Join(err, o.kernel.EnableForwarding(b.Addr()))
 		}
 	}
 	return o.report(append(problems, more...), err)

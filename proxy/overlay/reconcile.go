@@ -3,6 +3,7 @@ package overlay
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 )
 
@@ -16,6 +17,8 @@ type Kernel interface {
 	Change(Item) error
 	// Remove removes an item. It is not an error if the item does not exist.
 	Remove(Item) error
+	// EnableForwarding makes the box a router for the family of an address.
+	EnableForwarding(family netip.Addr) error
 }
 
 // reconcile changes the kernel's tables from have to want. It removes items last, so that the
