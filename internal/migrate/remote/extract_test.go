@@ -78,6 +78,9 @@ func TestExtractHostile(t *testing.T) {
 func TestScripts(t *testing.T) {
 	for name, prelude := range map[string]string{"GNU": "", "BusyBox": `tar() { busybox tar "$@"; }; find() { busybox find . -type f -exec busybox sha256sum {} +; }; `} {
 		t.Run(name, func(t *testing.T) {
+			if _, err := exec.LookPath("busybox"); err != nil && name == "BusyBox" {
+				t.Skip(err)
+			}
 			source, dir := t.TempDir(), t.TempDir()
 			run := func(script string) *bytes.Reader {
 				out, err := exec.Command("sh", "-c", prelude+strings.ReplaceAll(script, "/volume", source)).Output()
