@@ -140,7 +140,10 @@ func newCluster(t *testing.T) *cluster {
 	}))
 	c.remote = &http.Client{
 		// A deadline of bufconn can fire after it was removed, which cancels the next request on that connection.
-		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.listener.DialContext(ctx) }},
+		Transport: &http.Transport{
+			DisableKeepAlives: true, ExpectContinueTimeout: time.Minute,
+			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.listener.DialContext(ctx) },
+		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return c

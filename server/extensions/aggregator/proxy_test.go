@@ -61,7 +61,8 @@ func TestIdentity(t *testing.T) {
 		c.expect(c.do("GET", toysPath, "", "Sec-Websocket-Protocol", "chat, base64url.bearer.authorization.k8s.io.YQ"), "Sec-Websocket-Protocol [chat]")
 		c.expect(c.do("GET", toysPath, "", "Authorization", "Bearer mallory"), "403 ")
 		c.expect(c.do("GET", toysPath, "", "Authorization", ""), "401 ")
-		c.expect(c.do("PUT", toysPath+"/big", strings.Repeat("x", 3<<20+1)), "413 ")
+		// A client that is still sending when the server hangs up may not see the response.
+		c.expect(c.do("PUT", toysPath+"/big", strings.Repeat("x", 3<<20+1), "Expect", "100-continue"), "413 ")
 	})
 }
 
