@@ -92,7 +92,8 @@ func Watch(ctx context.Context) error {
 	}
 	file := os.NewFile(uintptr(fd), "timerfd")
 	defer file.Close()
-	defer context.AfterFunc(ctx, func() { file.Close() })()
+	// Closing the file here would free fd while the loop may still use it.
+	defer context.AfterFunc(ctx, func() { _ = file.SetReadDeadline(time.Now()) })()
 	var count [8]byte
 	for {
 		// The timer never expires: reading it only ends with an error, when the clock is set or the
