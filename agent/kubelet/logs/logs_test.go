@@ -149,12 +149,10 @@ func TestRotate(t *testing.T) {
 		t.Fatalf("a log was renamed although it could not be reopened: %q", all)
 	}
 	r := NewRotator(RotatorConfig{MaxSize: 1, MaxFiles: 3, Runtime: reopener{path}, Each: each, Log: log})
+	write(t, path+".29990101-000000.000", 0, "stdout F before the clock was set back")
 	for i := range 5 {
 		r.Check(t.Context())
 		write(t, path, i, fmt.Sprintf("stdout F line-%d", i))
-		// The names of rotated files contain the time in milliseconds, so they must differ.
-		for now := time.Now(); time.Since(now) < 2*time.Millisecond; {
-		}
 	}
 	if r.compressOld(t.Context(), time.Hour); len(files(path)) != 3 || strings.HasSuffix(files(path)[0], ".gz") {
 		t.Errorf("files %q, want three uncompressed ones", files(path))

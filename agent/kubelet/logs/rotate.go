@@ -154,7 +154,7 @@ func (r *Rotator) rotate(ctx context.Context, l logFile) error {
 		}
 		old = old[1:]
 	}
-	aside := l.path + "." + time.Now().UTC().Format("20060102-150405.000")
+	aside := nextName(l.path, old)
 	if err := os.Rename(l.path, aside); err != nil {
 		return err
 	}
@@ -168,6 +168,19 @@ func (r *Rotator) rotate(ctx context.Context, l logFile) error {
 	}
 	r.rotated[l.path] = true
 	return nil
+}
+
+// nextName returns a name for a rotated file that sorts after the old ones, also within a millisecond or after the clock
+// was set back. Otherwise it would replace one of them, or be removed first.
+func nextName(path string, old []string) string {
+	const layout = ".20060102-150405.000"
+	at := time.Now().UTC().Truncate(time.Millisecond)
+	for _, name := range old {
+		if taken, err := time.Parse(layout, strings.TrimSuffix(strings.TrimPrefix(name, path), ".gz")); err == nil && !at.After(taken) {
+			at = taken.Add(time.Millisecond)
+		}
+	}
+	return path + at.Format(layout)
 }
 
 // compressOld compresses files that were rotated at least age ago. Newer ones may be removed before
