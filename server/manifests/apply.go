@@ -55,6 +55,15 @@ func applyLeniently(ctx context.Context, client dynamic.Interface, it *item) (do
 // apply applies a document like kubectl apply. It removes fields that an earlier version of the
 // document contained and keeps fields that others set.
 func apply(ctx context.Context, client dynamic.Interface, it *item, options metav1.PatchOptions) (outcome, error) {
+	done, err := tryApply(ctx, client, it, options)
+	// The object can appear or vanish after it was read, for example if a dry run overlaps with the real one.
+	if apierrors.IsAlreadyExists(err) || apierrors.IsNotFound(err) && done != created {
+		return tryApply(ctx, client, it, options)
+	}
+	return done, err
+}
+
+func tryApply(ctx context.Context, client dynamic.Interface, it *item, options metav1.PatchOptions) (outcome, error) {
 	options.FieldManager = fieldManager
 	want, err := it.object()
 	if err != nil {
