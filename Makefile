@@ -180,7 +180,7 @@ test-apps: build ## run real applications from the manifests of their charts: al
 .PHONY: test-migrate
 test-migrate: root build ## move boxes from a stand-in for k3s and back, with power cuts: all tests, or TEST=Downtime; needs root
 	scripts/deps --tests
-	SKIFF_MIGRATE=1 go test ./test/migrate -count=1 -v -timeout 3h -run '$(TEST)'
+	SKIFF_MIGRATE=1 go test ./test/migrate -count=1 -v -timeout 2h -run '$(TEST)'
 
 .PHONY: test-ecosystem
 test-ecosystem: build ## build and run real operators and tools: all in docs/reference/compatibility.md, or SOFTWARE='helm operator'; needs root
