@@ -130,7 +130,7 @@ func (c *protection) check(options *backup.VolumeOptions) {
 		c.add("VolumeTransferPending", "wait; `skiff volume list` shows how far it is", "is waiting for the %s", t).Passing = true
 	case s.Elsewhere != "":
 		c.add("VolumeOnTwoNodes", fmt.Sprintf("compare them, and if that one is right: skiff volume failover %s --node %s; otherwise rename its directory, and restart skiff there", claim, s.Elsewhere),
-			"belongs on node %s, but node %s says that it has its data too, as after a restore of the cluster to a time before a move", c.Node, s.Elsewhere)
+			"belongs on node %s, but node %s says that it has its data too, perhaps in its trash, as after a restore of the cluster to a time before a move", c.Node, s.Elsewhere)
 	case c.deserted:
 		c.add("VolumeUnreachable", "join that node again under its name or, "+wayBack(claim, s), "is on node %s, which has left the cluster", c.Node)
 	case c.State == Unknown:

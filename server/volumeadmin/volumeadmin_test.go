@@ -128,6 +128,15 @@ func TestDisplaced(t *testing.T) {
 	}
 }
 
+// TestInTrashElsewhere checks that status does not advise an undelete that would be refused.
+func TestInTrashElsewhere(t *testing.T) {
+	o := objects{after: map[string]*corev1.PersistentVolume{"pv": newVolume("pv", other, corev1.VolumeBound)}}
+	o.setClaims([]corev1.PersistentVolumeClaim{*claim("data", "pv")})
+	if got := o.displaced([]Volume{{Volume: trashed, Node: box.Name, State: Deleted}}); len(got) > 0 {
+		t.Errorf("got %v, want no problem", got)
+	}
+}
+
 // fakeNode answers all requests to nodes, and notes those that change something.
 type fakeNode struct {
 	volumeapi.Inventory

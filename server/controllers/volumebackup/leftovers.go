@@ -91,7 +91,7 @@ func (n *nodeRun) run(ctx context.Context) (err error) {
 	byDirectory := map[string]*volume{}
 	for i := range list.Items {
 		if v := n.view(&list.Items[i]); volumeapi.IsLocal(v.PersistentVolume) {
-			if byDirectory[v.directory()] = v; v.status.Transfer.ID == "" && !volumeapi.IsReclaimed(v.PersistentVolume) {
+			if byDirectory[v.directory()] = v; !volumeapi.IsReclaimed(v.PersistentVolume) {
 				n.retry(n.compare(ctx, v))
 			}
 		}
@@ -124,15 +124,24 @@ func (n *nodeRun) discard(ctx context.Context, at volumedata.Place, v *volume) e
 	return n.repos.Nodes.Discard(ctx, volumedata.Discard{Place: at, Erase: erase})
 }
 
+// compare acts on what the node has of a volume. The result must not depend on when the node connects: after a restore
+// of the cluster, the volume may already have got older data from a backup, or be getting it.
 func (n *nodeRun) compare(ctx context.Context, v *volume) error {
 	held := n.report.Find(v.directory())
-	has := held != nil && !held.Trashed
+	has := held != nil
 	switch {
-	case v.node == n.node && held == nil && !n.report.Incomplete:
+	case v.status.Transfer.ID != "":
+		if has && v.node != n.node {
+			n.again(retryPeriod)
+		}
+		return nil
+	case v.node == n.node && !has && !n.report.Incomplete:
 		return n.restoreMissing(ctx, v)
 	case v.node == n.node || !has && n.report.Incomplete:
 		return nil
-	case has && !slices.Contains(v.status.Former, n.node), held != nil && held.Trashed && !n.isIntact(ctx, v):
+	case has && (held.Trashed || !slices.Contains(v.status.Former, n.node)):
+		// Replaced data gets another name in the trash, so this was the volume itself when it was deleted.
+		n.again(time.Hour) // it may expire
 		return n.setStatus(ctx, v, func(s *volumedata.Status) { s.Elsewhere = n.node })
 	case has && !n.isIntact(ctx, v):
 		return cmp.Or(n.setStatus(ctx, v, func(s *volumedata.Status) { s.Elsewhere = n.node }), errors.New("its successor is not there"))

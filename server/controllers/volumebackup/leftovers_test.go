@@ -1,0 +1,47 @@
+package volumebackup
+
+import (
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes/fake"
+
+	"skiff/internal/protocol/volumeapi"
+	"skiff/internal/protocol/volumedata"
+)
+
+// TestLateNode checks that the data on a node that connects late after a restore of the cluster is not overlooked.
+func TestLateNode(t *testing.T) {
+	live := volumedata.Report{Volumes: []volumedata.Held{{Path: "/volumes/pv"}}}
+	trashed := volumedata.Report{Volumes: []volumedata.Held{{Path: "/volumes/trash/pv", Trashed: true}}}
+	restore := volumedata.Transfer{ID: "1", Kind: volumedata.Restore, Empty: true}
+	for name, tc := range map[string]struct {
+		report    volumedata.Report
+		status    volumedata.Status
+		elsewhere string
+		again     bool
+	}{
+		"moved there":               {live, volumedata.Status{Last: restore}, "late", true},
+		"moved there, and deleted":  {trashed, volumedata.Status{Last: restore}, "late", true},
+		"moved back, and deleted":   {trashed, volumedata.Status{Former: []string{"late"}}, "late", true},
+		"during the volume restore": {live, volumedata.Status{Transfer: restore}, "", true},
+		"never there":               {volumedata.Report{}, volumedata.Status{Transfer: restore}, "", false},
+		"expired":                   {volumedata.Report{}, volumedata.Status{Elsewhere: "late"}, "", false},
+		"disk missing":              {volumedata.Report{Incomplete: true}, volumedata.Status{Elsewhere: "late"}, "late", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			first := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "first"}}
+			pv := volumeapi.NewVolume("pv", &corev1.PersistentVolumeClaim{}, first, "/volumes/pv")
+			volumedata.SetStatus(pv, tc.status)
+			v := &volume{PersistentVolume: pv, status: tc.status, node: first.Name}
+			n := &nodeRun{reconciler: &reconciler{client: fake.NewClientset(pv)}, node: "late", report: tc.report}
+			if err := n.compare(t.Context(), v); err != nil {
+				t.Fatal(err)
+			}
+			if again := n.result.RequeueAfter > 0; v.status.Elsewhere != tc.elsewhere || again != tc.again {
+				t.Errorf("elsewhere %q, again %t; want %q, %t", v.status.Elsewhere, again, tc.elsewhere, tc.again)
+			}
+		})
+	}
+}
