@@ -140,8 +140,6 @@ func TestNominatedPodGetsItsRoom(t *testing.T) {
 func TestRoomForADeletedPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, node("a"), pod("low", cpu("2"), on("a"), priority(1)))
-		// A reactor holds the client's lock. Its Wait would never return if an informer still had to start its watch.
-		synctest.Wait()
 		c.prependReactor("delete", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
 			err := c.client.Tracker().Delete(corev1.SchemeGroupVersion.WithResource("pods"), "default", "p")
 			synctest.Wait() // until the scheduler has seen the deletion

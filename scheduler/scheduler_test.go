@@ -57,6 +57,7 @@ func start(t *testing.T, objects ...runtime.Object) *cluster {
 	factory.Pods().Informer()
 	factory.Start(ctx)
 	t.Cleanup(func() { cancel(); wg.Wait(); factory.Shutdown() })
+	synctest.Wait() // the fake client loses a deletion between an informer's list and its watch
 	return c
 }
 
