@@ -21,40 +21,68 @@ import (
 )
 
 // TestCost creates objects of all kinds, each with one list or map of a thousand elements, to find
-// defaulting and validation code with quadratic run time. It measures CPU time and allocations.
-// SKIFF_COST=50000 uses lists that are as long as the API allows, up to that length, and a lower limit.
+// defaulting and validation code with quadratic run time. It limits the allocations, and how the CPU time grows.
+// SKIFF_COST=50000 uses lists that are as long as the API allows, up to that length.
 func TestCost(t *testing.T) {
-	length, most := 1000, 2*time.Second
+	const noticeable = time.Second
+	length := 1000
 	if n, err := strconv.Atoi(os.Getenv("SKIFF_COST")); err == nil {
-		length, most = n, time.Second
+		length = n
 	}
 	f := newFuzzed(t)
 	seen := map[string]bool{}
 	for _, r := range creatable() {
-		most, mostBytes := most, uint64(200<<20)
+		mostBytes := uint64(200<<20)
 		if length > 1000 && (strings.HasSuffix(r.Kind, "AdmissionPolicy") || r.Kind == "CustomResourceDefinition") {
 			// Upstream's libraries compile or validate each element. Only administrators may create these.
-			most, mostBytes = 3*most, 3*mostBytes
+			mostBytes *= 3
 		}
 		typ := reflect.TypeOf(r.Versions[0].New()).Elem()
 		for _, path := range lists(typ, nil, nil, seen) {
 			for n, code := length, http.StatusRequestEntityTooLarge; code == http.StatusRequestEntityTooLarge; n /= 2 {
 				body, name := withLong(t, r, path, n)
-				req := httptest.NewRequestWithContext(t.Context(), http.MethodPost, pathOf(r)+"?dryRun=All", strings.NewReader(body))
-				req.Header.Set("Content-Type", "application/json")
-				w := httptest.NewRecorder()
-				before, had := processorTime(t), allocated()
-				f.server.ServeHTTP(w, req)
-				used, bytes := processorTime(t)-before, allocated()-had
-				if code = w.Code; used > most || bytes > mostBytes || code >= 500 {
-					t.Errorf("%s %s with %d elements (%d bytes): %d after %v and %d MiB", r.Kind, name, n, len(body), code, used, bytes>>20)
+				long := costOf(t, f.server, r, body)
+				if code = long.code; long.bytes > mostBytes || code >= 500 {
+					t.Errorf("%s %s with %d elements (%d bytes): %d after allocating %d MiB", r.Kind, name, n, len(body), code, long.bytes>>20)
 				}
+				if long.time < noticeable {
+					continue
+				}
+				// A linear function needs a sixteenth of the time, a quadratic one a 256th.
+				body, _ = withLong(t, r, path, n/16)
+				report, short := t.Logf, costOf(t, f.server, r, body)
+				if long.time > 80*short.time && r.Kind+name != quadraticUpstream {
+					report = t.Errorf
+				}
+				report("%s %s takes %v with %d elements, and %v with %d", r.Kind, name, long.time, n, short.time, n/16)
 			}
 		}
 	}
 	if len(seen) < 300 {
 		t.Errorf("found only %d lists, want at least 300", len(seen))
 	}
+}
+
+// quadraticUpstream takes seconds here as in kube-apiserver: for each version, the validation of
+// k8s.io/apiextensions-apiserver searches all versions for subresources.
+const quadraticUpstream = "CustomResourceDefinition.Spec.Versions"
+
+// cost is the status code of a request, its CPU time, and what it has allocated.
+type cost struct {
+	code  int
+	time  time.Duration
+	bytes uint64
+}
+
+// costOf creates an object in a dry run.
+func costOf(t *testing.T, server http.Handler, r *registry.Resource, body string) cost {
+	t.Helper()
+	req := httptest.NewRequestWithContext(t.Context(), http.MethodPost, pathOf(r)+"?dryRun=All", strings.NewReader(body))
+	req.Header.Set("Content-Type", "application/json")
+	w := httptest.NewRecorder()
+	before, had := processorTime(t), allocated()
+	server.ServeHTTP(w, req)
+	return cost{w.Code, processorTime(t) - before, allocated() - had}
 }
 
 // allocated returns the bytes that the process has allocated so far.
