@@ -32,7 +32,7 @@ func TestCost(t *testing.T) {
 	f := newFuzzed(t)
 	seen := map[string]bool{}
 	for _, r := range creatable() {
-		mostBytes := uint64(200<<20)
+		mostBytes := uint64(200 << 20)
 		if length > 1000 && (strings.HasSuffix(r.Kind, "AdmissionPolicy") || r.Kind == "CustomResourceDefinition") {
 			// Upstream's libraries compile or validate each element. Only administrators may create these.
 			mostBytes *= 3
