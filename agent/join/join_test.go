@@ -309,6 +309,19 @@ func TestRenewalWithoutServer(t *testing.T) {
 	})
 }
 
+// TestLeaderClockBehind checks that a node does not give up its certificate for one that has already expired.
+func TestLeaderClockBehind(t *testing.T) {
+	inJune(t, func(t *testing.T) {
+		f := newFake(t)
+		m := joined(t, f.config(t.TempDir()))
+		first := m.certificate().Leaf
+		f.set(func() { f.life = -time.Hour })
+		if err := m.renewClient(t.Context()); err == nil || m.certificate().Leaf != first {
+			t.Errorf("valid until %s, error: %v", m.certificate().Leaf.NotAfter, err)
+		}
+	})
+}
+
 // TestClockBehind checks that a box whose clock is far behind can join, and that it renews
 // certificates according to the server's clock.
 func TestClockBehind(t *testing.T) {

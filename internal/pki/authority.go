@@ -19,10 +19,10 @@ import (
 	"time"
 
 	"skiff/internal/files/atomicfile"
+	"skiff/internal/version"
 )
 
-// Epoch is the earliest plausible time. If the clock is behind it, certificates are issued as of
-// Epoch.
+// Epoch is the earliest plausible time. A clock that is behind it is unset.
 var Epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 var (
@@ -231,13 +231,13 @@ func HashOfCertificate(c *x509.Certificate) string {
 }
 
 // Sign signs tmpl for pub. It sets the serial number, the issuer, and the validity: until life
-// after now, or after Epoch if the clock is behind it. The certificate is valid from 1970 on, or from
+// after now, or after this build if the clock is unset. The certificate is valid from 1970 on, or from
 // tmpl.NotBefore if that is set and the clock is right. It returns the certificate in DER.
 func (a *Authority) Sign(tmpl *x509.Certificate, pub crypto.PublicKey, now time.Time, life time.Duration) ([]byte, error) {
-	return a.state.Load().sign(tmpl, pub, now, life)
+	return a.state.Load().sign(tmpl, pub, now, plausible(now).Add(life))
 }
 
-func (a *authorityState) sign(tmpl *x509.Certificate, pub crypto.PublicKey, now time.Time, life time.Duration) ([]byte, error) {
+func (a *authorityState) sign(tmpl *x509.Certificate, pub crypto.PublicKey, now, end time.Time) ([]byte, error) {
 	serial, err := newSerial()
 	if err != nil {
 		return nil, err
@@ -247,7 +247,7 @@ func (a *authorityState) sign(tmpl *x509.Certificate, pub crypto.PublicKey, now 
 	if t.NotBefore.IsZero() || now.Before(Epoch) {
 		t.NotBefore = notBefore
 	}
-	t.NotAfter = notBeforeEpoch(now).Add(life).UTC().Truncate(time.Second)
+	t.NotAfter = end.UTC().Truncate(time.Second)
 	t.BasicConstraintsValid = true
 	der, err := x509.CreateCertificate(rand.Reader, &t, a.cert, pub, a.key)
 	if err != nil {
@@ -261,10 +261,10 @@ func (a *authorityState) signed(leaf *x509.Certificate) bool {
 	return bytes.Equal(leaf.AuthorityKeyId, a.cert.SubjectKeyId)
 }
 
-// notBeforeEpoch returns now, or Epoch if the clock is behind it.
-func notBeforeEpoch(now time.Time) time.Time {
+// plausible returns now, or the time of this build if the clock is unset.
+func plausible(now time.Time) time.Time {
 	if now.Before(Epoch) {
-		return Epoch
+		return version.Built()
 	}
 	return now
 }

@@ -61,7 +61,7 @@ func (c *Certificate) renewIfDue() (renewed bool, err error) {
 // replaced.
 func (c *Certificate) isDue() bool {
 	leaf := c.current.Load().Leaf
-	return due(leaf, c.pki.clock.Now(), DefaultLifetime) || !c.authority().state.Load().signed(leaf)
+	return c.due(leaf) || !c.authority().state.Load().signed(leaf)
 }
 
 // GetCertificate implements tls.Config.GetCertificate.
@@ -117,7 +117,7 @@ func (c *Certificate) load() error {
 	key, certs, err := decodePEM(data)
 	if err == nil && key != nil && len(certs) > 0 && key.PublicKey.Equal(certs[0].PublicKey) &&
 		certs[0].CheckSignatureFrom(c.authority().Cert()) == nil &&
-		c.fits(certs[0]) && !due(certs[0], c.pki.clock.Now(), DefaultLifetime) {
+		c.fits(certs[0]) && !c.due(certs[0]) {
 		c.use(certs[0], key, c.authority().state.Load())
 		return nil
 	}
@@ -159,8 +159,8 @@ func (c *Certificate) issue() error {
 	if err != nil {
 		return fmt.Errorf("issue certificate %s: %w", c.id.Name, err)
 	}
-	authority := c.authority().state.Load()
-	der, err := authority.sign(c.id.template(), &key.PublicKey, c.pki.clock.Now(), DefaultLifetime)
+	authority, now := c.authority().state.Load(), c.pki.clock.Now()
+	der, err := authority.sign(c.id.template(), &key.PublicKey, now, c.expiry(now))
 	if err != nil {
 		return err
 	}
@@ -253,12 +253,26 @@ func namesOf(leaf *x509.Certificate) Names {
 	return n.normal()
 }
 
-// due reports whether a leaf of the given lifetime must be replaced: in the last third of its
-// lifetime, or if it expires later than one issued now would, which means that the clock was ahead
-// when it was issued.
-func due(leaf *x509.Certificate, now time.Time, life time.Duration) bool {
-	now = notBeforeEpoch(now)
-	return !now.Before(leaf.NotAfter.Add(-life/3)) || leaf.NotAfter.After(now.Add(life+24*time.Hour))
+// expiry returns the NotAfter of a leaf that is issued now.
+func (c *Certificate) expiry(now time.Time) time.Time {
+	if now.Before(Epoch) && !c.id.Exported {
+		return noNotAfter // any date may have passed for those who know the time
+	}
+	return plausible(now).Add(DefaultLifetime)
+}
+
+// maxLag is how far a clock may be behind, such as one that starts at the date of the firmware.
+const maxLag = 20 * DefaultLifetime
+
+// due reports whether a leaf must be replaced: in the last third of its lifetime, or if it expires
+// so late that the clock was unset or ahead when it was issued.
+func (c *Certificate) due(leaf *x509.Certificate) bool {
+	now, lag := c.pki.clock.Now(), maxLag
+	if c.id.Exported {
+		lag = 24 * time.Hour
+	}
+	gain := c.expiry(now).Sub(leaf.NotAfter) // saturates
+	return gain >= DefaultLifetime/3*2 || gain < -lag && !now.Before(Epoch)
 }
 
 func (id Identity) template() *x509.Certificate {

@@ -21,10 +21,12 @@
 //     expiration date"). An expired CA would stop the whole cluster on a date that nobody
 //     remembers. Its key is on the same disk, so a shorter lifetime would not limit the damage of
 //     a theft. Operators decide when to replace CAs.
-//   - Leaves are valid for a year, and are renewed after two thirds of it. Their lifetime starts at
-//     the clock's time or at Epoch, whichever is later, so that a leaf issued in "1970" is still
-//     valid after the clock was set. A leaf that expires later than a new one would is replaced,
-//     because the clock was ahead when it was issued.
+//   - Leaves are valid for a year, and are renewed after two thirds of it. If the clock is
+//     unset (see Epoch), the year starts at the time of the build.
+//   - Others check a server's own leaves by their clocks. So these do not expire while its clock
+//     is unset, and are not shortened when it goes back by years. Their keys are beside the CA's.
+//   - The administrator's leaf is replaced if it expires later than a new one would, because the
+//     clock was ahead when it was issued.
 //   - Leaves are checked when they are opened, at every TLS handshake, and once an hour by Run. A
 //     check only compares times, and notices when the clock jumps.
 //

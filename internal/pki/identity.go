@@ -56,6 +56,8 @@ type Identity struct {
 	CommonName    string
 	Organizations []string
 	Names         Names
+	// Exported is true if people copy the key from the box. Such a certificate always expires.
+	Exported bool
 }
 
 // ServerNames are the parts from which an API server's names are built.
@@ -108,7 +110,7 @@ func FrontProxyClient() Identity {
 
 // Admin returns the identity of the cluster's administrator.
 func Admin() Identity {
-	return Identity{Name: "admin", Role: ClientRole, CommonName: "system:admin", Organizations: []string{"system:masters"}}
+	return Identity{Name: "admin", Role: ClientRole, CommonName: "system:admin", Organizations: []string{"system:masters"}, Exported: true}
 }
 
 // PeerName is the name in the certificates that servers use among each other, whatever their

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	testclock "k8s.io/utils/clock/testing"
+
+	"skiff/internal/version"
 )
 
 var release = time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
@@ -194,6 +196,7 @@ func TestAnyClockGetsIn(t *testing.T) {
 				if err := handshake(t, p, server, client, "localhost", first, first); err != nil {
 					t.Fatalf("before the clock changed: %v", err)
 				}
+				certificate(t, p, Admin())
 				clk.SetTime(second)
 				if err := handshake(t, p, server, client, "box", second, second); err != nil {
 					t.Errorf("after the clock changed under way: %v", err)
@@ -203,11 +206,52 @@ func TestAnyClockGetsIn(t *testing.T) {
 				if err := handshake(t, again, server, client, "10.43.0.1", second, second); err != nil {
 					t.Errorf("after a restart: %v", err)
 				}
-				if end := leaf(t, server).NotAfter; end.After(notBeforeEpoch(second).Add(DefaultLifetime + 24*time.Hour)) {
-					t.Errorf("lives until %v, which a wrong clock must not leave behind", end)
+				if second.Before(Epoch) {
+					return
+				}
+				for c, lag := range map[*Certificate]time.Duration{server: maxLag, certificate(t, again, Admin()): 24 * time.Hour} {
+					if end := leaf(t, c).NotAfter; end.After(second.Add(DefaultLifetime + lag)) {
+						t.Errorf("%s lives until %v, which a wrong clock must not leave behind", c.id.Name, end)
+					}
 				}
 			})
 		}
+	}
+}
+
+// TestOthersAcceptServerWithClockBehind checks a server's certificates by the true time, years after the build.
+func TestOthersAcceptServerWithClockBehind(t *testing.T) {
+	now, unset := release.AddDate(7, 0, 0), time.Unix(30, 0)
+	for name, boots := range map[string][]time.Time{
+		"never set":            {unset},
+		"lost today":           {now, unset},
+		"lost years ago":       {release, unset},
+		"date of the firmware": {now, release},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			var err error
+			for _, clock := range boots {
+				p, _ := openAt(t, dir, clock)
+				err = handshake(t, p, certificate(t, p, APIServer(testNames())), certificate(t, p, APIServerKubeletClient()), "localhost", now, now)
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func TestAdminExpiresWithClockUnset(t *testing.T) {
+	p, clk := openAt(t, t.TempDir(), time.Unix(30, 0))
+	admin := certificate(t, p, Admin())
+	if got, want := leaf(t, admin).NotAfter, version.Built().Add(DefaultLifetime); !got.Equal(want) {
+		t.Errorf("expires at %v, want %v", got, want)
+	}
+	clk.SetTime(release.AddDate(7, 0, 0))
+	later := leaf(t, admin)
+	if clk.SetTime(time.Unix(30, 0)); !leaf(t, admin).Equal(later) {
+		t.Error("replaced by a certificate that has long expired")
 	}
 }
 

@@ -58,7 +58,8 @@ func (i *Issuer) reconcileOwn(ctx context.Context, host string) (reconcile.Resul
 	} else if err != nil {
 		return reconcile.Result{}, err
 	}
-	if leaf != nil && now.Before(renewalTime(leaf)) && !now.Before(leaf.NotBefore) && leaf.CheckSignatureFrom(ca.Leaf) == nil {
+	unset := now.Before(ca.Leaf.NotBefore) // nobody would accept a certificate of that time
+	if leaf != nil && now.Before(renewalTime(leaf)) && (unset || !now.Before(leaf.NotBefore)) && leaf.CheckSignatureFrom(ca.Leaf) == nil {
 		return i.at(renewalTime(leaf)), nil
 	}
 	return reconcile.Result{}, i.issue(ctx, host, r, ca, secret)

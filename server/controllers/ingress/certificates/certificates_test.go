@@ -16,19 +16,24 @@ import (
 	"skiff/server/controllers/reconcile/controllertest"
 )
 
+func startIssuer(t *testing.T) (i *Issuer, stop func()) {
+	stop = controllertest.Start(t, func(e controllertest.Env) ([]reconcile.Controller, error) {
+		i = New(Deps{Client: e.Client.CoreV1().Secrets(ingressconfig.Namespace), Secrets: e.Informers.Secrets().Informer(), Events: e.Events, Clock: e.Clock})
+		list := i.Controllers()
+		for n := range list {
+			list[n].User = identity.Account("skiff-ingress-controller")
+		}
+		return list, nil
+	})
+	return i, stop
+}
+
 // TestOwnCA follows a certificate through its renewals. test/e2e has the orders from an ACME server.
 func TestOwnCA(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)))
-		var i *Issuer
-		defer controllertest.Start(t, func(e controllertest.Env) ([]reconcile.Controller, error) {
-			i = New(Deps{Client: e.Client.CoreV1().Secrets(ingressconfig.Namespace), Secrets: e.Informers.Secrets().Informer(), Events: e.Events, Clock: e.Clock})
-			list := i.Controllers()
-			for n := range list {
-				list[n].User = identity.Account("skiff-ingress-controller")
-			}
-			return list, nil
-		})()
+		i, stop := startIssuer(t)
+		defer stop()
 		verify := func() *x509.Certificate {
 			t.Helper()
 			synctest.Wait()
@@ -57,6 +62,28 @@ func TestOwnCA(t *testing.T) {
 		i.SetRequests(map[string]Request{})
 		if synctest.Wait(); i.cached(ingressconfig.CertificateName("*.shop.test")) != nil {
 			t.Error("the certificate stays although it is not needed")
+		}
+	})
+}
+
+// TestClockUnset checks that a server which has lost the time keeps the certificate from before.
+func TestClockUnset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // virtual time starts in 2000
+		i, stop := startIssuer(t)
+		defer stop()
+		i.SetRequests(map[string]Request{"shop.test": {Object: corev1.ObjectReference{Kind: "Ingress", Namespace: "shop", Name: "shop"}}})
+		synctest.Wait()
+		ca, err := i.authority(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		secret, issued := i.cached(ingressconfig.CertificateName("shop.test")).DeepCopy(), time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+		if secret.Data, err = sign(&x509.Certificate{NotBefore: issued, NotAfter: issued.Add(lifetime)}, ca); err == nil {
+			_, err = i.Client.Update(t.Context(), secret, metav1.UpdateOptions{})
+		}
+		synctest.Wait()
+		if got := leafOf(i.cached(secret.Name)).NotBefore; err != nil || !got.Equal(issued) {
+			t.Errorf("the certificate is from %v, want %v; error: %v", got, issued, err)
 		}
 	})
 }
