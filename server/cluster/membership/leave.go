@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -102,6 +103,9 @@ func (l *Leaver) Place(ctx context.Context) (Place, error) {
 	replaced := false
 	for _, other := range l.others {
 		list, err := l.ask(ctx, other.Address)
+		if slices.ContainsFunc(list, func(m Member) bool { return m.Superseded != "" }) {
+			return Place{}, nil // only servers of the same half answer, and a stopped one has not heard of it
+		}
 		if err == nil {
 			had := l.self
 			l.split(list)

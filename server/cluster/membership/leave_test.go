@@ -84,6 +84,8 @@ func TestPlace(t *testing.T) {
 		"the others are down":       {answers{ownPort: all}, "{true [p] [w]}"},
 		"it was removed":            {answers{ownPort: all, w.Address: []Member{p, w}}, "{false [p] [w]}"},
 		"the others were restored":  {answers{ownPort: all, p.Address: rpc.ErrClusterMismatch}, "{false [p] [w]}"},
+		"its half has given way":    {answers{ownPort: all, p.Address: []Member{{ID: "p", Superseded: "by r"}, q, w}}, "{false [] []}"},
+		"only its witness knows":    {answers{ownPort: all, w.Address: []Member{p, q, {ID: "w", Superseded: "by r"}}}, "{false [] []}"},
 		"its name has a new holder": {answers{ownPort: all, p.Address: []Member{p, {ID: "q", Address: "new:1"}}}, "{false [p] []}"},
 	} {
 		if got, err := newLeaver(t, tc.answers).Place(t.Context()); fmt.Sprint(got) != tc.want || err != nil {
