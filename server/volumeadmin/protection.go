@@ -131,19 +131,26 @@ func (c *protection) check(options *backup.VolumeOptions) {
 	case s.Elsewhere != "":
 		c.add("VolumeOnTwoNodes", fmt.Sprintf("compare them, and if that one is right: skiff volume failover %s --node %s; otherwise rename its directory, and restart skiff there", claim, s.Elsewhere),
 			"belongs on node %s, but node %s says that it has its data too, perhaps in its trash, as after a restore of the cluster to a time before a move", c.Node, s.Elsewhere)
+		if c.State == State(corev1.VolumeBound) { // its pods keep writing meanwhile
+			c.checkCopies(options)
+		}
 	case c.deserted:
 		c.add("VolumeUnreachable", "join that node again under its name or, "+wayBack(claim, s), "is on node %s, which has left the cluster", c.Node)
 	case c.State == Unknown:
 		c.add("VolumeUnreachable", "bring the node back or, "+wayBack(claim, s), "is on node %s, which does not answer or lacks a disk", c.Node)
 	case c.State != Missing:
-		c.checkStandby()
-		switch {
-		case c.NoBackup || c.overdue:
-		case options != nil:
-			c.checkBackup(cmp.Or(c.Interval, options.Interval))
-		case !s.Backup.Latest.Time.IsZero():
-			c.add("VolumeBackupFailing", "set it again, or annotate the PVC with "+volumedata.Prefix+"backup=false", "is no longer backed up, because no server has backup-to")
-		}
+		c.checkCopies(options)
+	}
+}
+
+func (c *protection) checkCopies(options *backup.VolumeOptions) {
+	c.checkStandby()
+	switch {
+	case c.NoBackup || c.overdue:
+	case options != nil:
+		c.checkBackup(cmp.Or(c.Interval, options.Interval))
+	case !c.Data.Backup.Latest.Time.IsZero():
+		c.add("VolumeBackupFailing", "set it again, or annotate the PVC with "+volumedata.Prefix+"backup=false", "is no longer backed up, because no server has backup-to")
 	}
 }
 
