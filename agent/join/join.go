@@ -242,7 +242,7 @@ func (m *NodeIdentity) requestClient(ctx context.Context, cfg *rest.Config) erro
 		return fmt.Errorf("the certificate from the server: %w", err)
 	}
 	if c.ended(m.clock.now()) && m.hasClientCertificate() { // with it, the node could not ask again
-		return errors.New("the new certificate has already expired: set the clock of the leader")
+		return errIssuedExpired
 	}
 	if err := errors.Join(m.dir.saveAuthorities(m.authorities), m.dir.write(clientFile, chain, 0o644)); err != nil {
 		return refusal{err}

@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"k8s.io/client-go/kubernetes"
+
 	"skiff/internal/pki"
 	"skiff/internal/protocol/clusterinfo"
 )
@@ -309,13 +311,20 @@ func TestRenewalWithoutServer(t *testing.T) {
 	})
 }
 
-// TestLeaderClockBehind checks that a node does not give up its certificate for one that has already expired.
+// TestLeaderClockBehind checks that a node does not give up its certificates for ones that have already expired.
 func TestLeaderClockBehind(t *testing.T) {
 	inJune(t, func(t *testing.T) {
 		f := newFake(t)
 		m := joined(t, f.config(t.TempDir()))
-		first := m.certificate().Leaf
+		clients := kubernetes.NewForConfigOrDie(m.RESTConfig())
+		if err := m.requestServing(t.Context(), clients, nil); err != nil {
+			t.Fatal(err)
+		}
+		first, serving := m.certificate().Leaf, m.serving.Load()
 		f.set(func() { f.life = -time.Hour })
+		if err := m.requestServing(t.Context(), clients, nil); err == nil || m.serving.Load() != serving {
+			t.Errorf("the node's API is valid until %s, error: %v", m.serving.Load().tls.Leaf.NotAfter, err)
+		}
 		if err := m.renewClient(t.Context()); err == nil || m.certificate().Leaf != first {
 			t.Errorf("valid until %s, error: %v", m.certificate().Leaf.NotAfter, err)
 		}

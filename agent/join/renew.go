@@ -26,6 +26,8 @@ const (
 	firstRenewal, lastRenewal = time.Second, 10 * time.Minute
 )
 
+var errIssuedExpired = errors.New("the new certificate has already expired: set the clock of the leader")
+
 // Run renews the certificates and watches the cluster information until ctx is done.
 func (m *NodeIdentity) Run(ctx context.Context) error {
 	clients, err := kubernetes.NewForConfig(m.RESTConfig())
@@ -154,6 +156,9 @@ func (m *NodeIdentity) requestServing(ctx context.Context, clients kubernetes.In
 	c, err := parseCertificate(chain, m.key, m.clock.now())
 	if err != nil {
 		return fmt.Errorf("the certificate of the node's API: %w", err)
+	}
+	if had, now := m.serving.Load(), m.clock.now(); had != nil && !had.ended(now) && c.ended(now) {
+		return errIssuedExpired
 	}
 	if had := m.serving.Swap(c); had != nil {
 		m.logRenewed(servingFile)
