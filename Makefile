@@ -88,7 +88,7 @@ test-fresh: root ## make check and make test on the last commit, in a new Debian
 test-long: root build ## the long forms of tests that make test runs, and tests that need a distribution or wait for minutes; needs root
 	SKIFF_COST=25000 SKIFF_SEQUENCES=1000 SKIFF_FAULTS=30 go test -count=1 -v -timeout 60m -run 'Test(Cost|LikeLibrary|Faults)$$' \
 		./server/api ./server/api/fieldmanager ./store/cluster
-	E2E_RENEWAL=1 SKIFF_DAMAGE=. go test -count=1 -v -timeout 30m -run 'Test(BehindNAT|DamagedFiles|LifeOfABox)$$' ./test/e2e ./test/install/systems
+	E2E_RENEWAL=1 SKIFF_DAMAGE=. go test -count=1 -v -timeout 60m -run 'Test(BehindNAT|DamagedFiles|LifeOfABox)$$' ./test/e2e ./test/install/systems
 	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -count=1 -v ./results ./cloud
 
 .PHONY: test-race
