@@ -217,6 +217,10 @@ func TestSkips(t *testing.T) {
 skipped the specs: not compiled
 
 === Skipped
+=== SKIP: store FuzzE (0.00s)
+=== RUN   FuzzE
+    e_test.go:16: needs root
+
 === SKIP: test/e2e TestC (0.00s)
     c_test.go:83: run it with ` + "`make chaos`" + `
 
@@ -224,7 +228,7 @@ skipped the specs: not compiled
 === FAIL: test/e2e TestD (1.00s)
     d_test.go:32: exit code 1
 `
-	const want = "TestA: needs swap<br>TestA: no reason given<br>TestB/… (2): needs &#91;root] for …<br>TestC: run it with make chaos<br>the specs: not compiled"
+	const want = "FuzzE: needs root<br>TestA: needs swap<br>TestA: no reason given<br>TestB/… (2): needs &#91;root] for …<br>TestC: run it with make chaos<br>the specs: not compiled"
 	if got := describe(skips(output)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -30,6 +30,9 @@ func skips(output string) map[skip]int {
 		line = strings.TrimRight(line, "\r\n")
 		if m := announced.FindStringSubmatch(line); m != nil {
 			verb, name := m[1], m[2]
+			if verb == "RUN" && name == current.test && slices.Contains(found, current) && current.reason == "" {
+				continue // the summary repeats this line for fuzz tests
+			}
 			if tests[name] == nil || verb != "CONT" && verb != "NAME" { // several packages may have the name
 				tests[name] = &skip{test: name}
 			}
