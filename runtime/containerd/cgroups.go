@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skiff/internal/host/freezer"
 	"skiff/runtime/instance"
 )
 
@@ -98,6 +99,15 @@ func HasContainers(dataDir string) bool {
 	c := PurgeConfig{CgroupParent: instance.Of(dataDir).CgroupParent(), Shared: true, Volumes: []string{filepath.Join(dataDir, "pods")}}
 	pids, _ := processesIn(c.cgroups) // without cgroups, nothing is known
 	return len(pids) > 0
+}
+
+// killFrozen kills and thaws the frozen ones of the cgroups that list returns.
+func killFrozen(list func() ([]string, error)) error {
+	dirs, err := list()
+	for _, dir := range dirs {
+		freezer.Cgroup(dir).KillIfFrozenV1()
+	}
+	return err
 }
 
 // killCgroups kills all processes in the cgroups that list returns.

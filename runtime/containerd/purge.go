@@ -51,6 +51,7 @@ const CNICache = "/var/lib/cni/results"
 // after errors, and can be repeated.
 func Purge(ctx context.Context, c PurgeConfig) error {
 	errs := []error{
+		killFrozen(c.cgroups),
 		deleteContainers(ctx, c),
 		killShims(ctx, c),
 		killUntilGone(ctx, "monitors", c.monitors),

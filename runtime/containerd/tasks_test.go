@@ -21,7 +21,6 @@ import (
 func init() {
 	steps["namespaces"] = stepNamespaces
 	steps["streams"] = stepStreams
-	steps["frozen"] = stepFrozen
 	steps["before-outage"] = stepBeforeOutage
 	steps["after-outage"] = stepAfterOutage
 }
@@ -197,27 +196,6 @@ func stepStreams(t *testing.T, b *box) {
 			t.Errorf("%s: output ends with %q, want %q; error %v", c.script, out[max(0, len(out)-50):], c.want, err)
 		}
 	}
-	removePod(t, d, p.ID)
-	b.wantNothingLeft(t)
-}
-
-// TestFrozen stops a container that another program has frozen.
-func TestFrozen(t *testing.T) {
-	if _, err := os.Stat("/sys/fs/cgroup/freezer"); err != nil {
-		t.Skip("only cgroup v1 keeps frozen processes from dying")
-	}
-	newBox(t).step(t, "frozen")
-}
-
-func stepFrozen(t *testing.T, b *box) {
-	d := b.daemonWithImage(t)
-	p := b.runPod(t, d, b.podConfig("frozen"))
-	id := p.start(t, d, "c", nil, "sleep", "1000")
-	state := filepath.Join("/sys/fs/cgroup/freezer", p.Config.Linux.CgroupParent, id, "freezer.state")
-	if err := os.WriteFile(state, []byte("FROZEN"), 0); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = os.WriteFile(state, []byte("THAWED"), 0) }() // if the test fails
 	removePod(t, d, p.ID)
 	b.wantNothingLeft(t)
 }

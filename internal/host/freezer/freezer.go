@@ -78,3 +78,12 @@ func (c Cgroup) Kill() (found bool) {
 	}
 	return found
 }
+
+// KillIfFrozenV1 kills and thaws a cgroup of v1 that is frozen or freezing, whoever has done that.
+// Call it before runc is to end a container: runc waits while a cgroup is freezing, which can be forever, and thaws no parent.
+func (c Cgroup) KillIfFrozenV1() {
+	if state := c.read("freezer.state"); state == "FROZEN\n" || state == "FREEZING\n" {
+		c.Kill()
+		c.Thaw()
+	}
+}

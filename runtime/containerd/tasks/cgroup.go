@@ -20,6 +20,7 @@ import (
 	"github.com/containerd/typeurl/v2"
 
 	"skiff/internal/chans"
+	"skiff/internal/host/freezer"
 )
 
 var errNoCgroup = fmt.Errorf("cgroup does not exist: %w", errdefs.ErrNotFound)
@@ -72,13 +73,9 @@ func (c *container) wasOOMKilled() bool {
 	return false
 }
 
-// isFrozenV1 reports whether the container is frozen by cgroup v1, whoever has done that.
-func (c *container) isFrozenV1() bool {
-	if cgroups.Mode() == cgroups.Unified {
-		return false
-	}
-	group, err := cgroup1.Load(cgroup1.StaticPath(c.record.Cgroup))
-	return err == nil && (group.State() == cgroup1.Frozen || group.State() == cgroup1.Freezing)
+// killIfFrozen kills and thaws the container if cgroup v1 has it frozen, in which state processes do not die.
+func (c *container) killIfFrozen() {
+	freezer.Cgroup(filepath.Join("/sys/fs/cgroup/freezer", c.record.Cgroup)).KillIfFrozenV1()
 }
 
 // Pids implements runtime.Task.

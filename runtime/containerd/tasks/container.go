@@ -157,7 +157,7 @@ func (c *container) Start(ctx context.Context) error {
 func (c *container) undoStart() {
 	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
-	if err := c.runtime.runc(ctx, nil, "delete", "--force", c.id); err != nil {
+	if err := c.forceDelete(ctx); err != nil {
 		c.runtime.cfg.Logger.Debug("cannot clean up after a failed start", "container", c.id, "err", err) // the deletion tries again
 	}
 }
@@ -185,10 +185,11 @@ func (c *container) beforeExit(exit runtime.Exit) {
 // Kill implements runtime.Process.
 func (c *container) Kill(ctx context.Context, signal uint32, all bool) error {
 	endsAll := syscall.Signal(signal) == syscall.SIGKILL && !c.record.SharesPIDs
-	// runc thaws the cgroup. With cgroup v1, frozen processes do not die.
-	frozen := c.paused.Load() || syscall.Signal(signal) == syscall.SIGKILL && !chans.IsClosed(c.exited) && c.isFrozenV1()
-	if (all && !endsAll || frozen) && !c.isEmpty(ctx) {
-		err := c.runtime.runc(ctx, nil, "kill", "--all="+strconv.FormatBool(all), c.id, strconv.Itoa(int(signal)))
+	if syscall.Signal(signal) == syscall.SIGKILL {
+		c.killIfFrozen()
+	}
+	if all && !endsAll && !c.isEmpty(ctx) {
+		err := c.runtime.runc(ctx, nil, "kill", "--all", c.id, strconv.Itoa(int(signal)))
 		if err == nil || !c.isEmpty(ctx) {
 			return err
 		}
@@ -251,5 +252,10 @@ func (c *container) destroy(ctx context.Context) error {
 	if cfg := c.runtime.cfg; !hasHooks && c.removeEmptyCgroup() {
 		return os.RemoveAll(filepath.Join(cfg.RuncRoot, cfg.Namespace, c.id))
 	}
+	return c.forceDelete(ctx)
+}
+
+func (c *container) forceDelete(ctx context.Context) error {
+	c.killIfFrozen()
 	return c.runtime.runc(ctx, nil, "delete", "--force", c.id)
 }
