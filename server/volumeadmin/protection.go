@@ -126,14 +126,15 @@ func (c *protection) check(options *backup.VolumeOptions) {
 	switch t := s.Transfer; {
 	case t.Error != "":
 		c.add("VolumeTransferPending", "it is tried again; or restore another backup, or run: skiff volume cancel "+claim, "is waiting for the %s, which fails: %s", t, t.Error)
+		return
 	case t.Empty || t.ID != "" && c.State != State(corev1.VolumeBound):
 		c.add("VolumeTransferPending", "wait; `skiff volume list` shows how far it is", "is waiting for the %s", t).Passing = true
+		return
 	case s.Elsewhere != "":
 		c.add("VolumeOnTwoNodes", fmt.Sprintf("compare them, and if that one is right: skiff volume failover %s --node %s; otherwise rename its directory, and restart skiff there", claim, s.Elsewhere),
 			"belongs on node %s, but node %s says that it has its data too, perhaps in its trash, as after a restore of the cluster to a time before a move", c.Node, s.Elsewhere)
-		if c.State == State(corev1.VolumeBound) { // its pods keep writing meanwhile
-			c.checkCopies(options)
-		}
+	}
+	switch {
 	case c.deserted:
 		c.add("VolumeUnreachable", "join that node again under its name or, "+wayBack(claim, s), "is on node %s, which has left the cluster", c.Node)
 	case c.State == Unknown:

@@ -17,6 +17,7 @@ func TestOverdueCopies(t *testing.T) {
 		"in use":                   {"Bound", "", "[StandbyStale VolumeBackupFailing]"},
 		"in use, and on two nodes": {"Bound", "other", "[VolumeOnTwoNodes StandbyStale VolumeBackupFailing]"},
 		"only on the other node":   {Missing, "other", "[VolumeOnTwoNodes]"},
+		"on two nodes, one silent": {Unknown, "other", "[VolumeOnTwoNodes VolumeUnreachable]"},
 		"its node is silent":       {Unknown, "", "[VolumeUnreachable]"},
 	} {
 		c := protection{Volume: &Volume{Volume: live, Node: box.Name, State: tc.state}}

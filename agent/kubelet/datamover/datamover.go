@@ -92,6 +92,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		localvolume.Serve(w, r, s.activate)
 	case "retire":
 		localvolume.Serve(w, r, localvolume.WithoutResponse(s.retire))
+	case "postpone":
+		localvolume.Serve(w, r, localvolume.WithoutResponse(s.Volumes.Postpone))
 	case "discard":
 		localvolume.Serve(w, r, localvolume.WithoutResponse(s.discard))
 	case "fence":

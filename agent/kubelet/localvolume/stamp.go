@@ -22,7 +22,7 @@ const clockPeriod = time.Hour
 // stamp is the content of a volume's stampFile.
 type stamp struct {
 	volumeapi.Volume
-	// Clock is the reading of the trash's clock when the volume came.
+	// Clock is the reading of the trash's clock when the volume came, or its expiry was postponed.
 	Clock time.Duration `json:"clock"`
 	// Inodes is the number of its files, 0 until they have been counted.
 	Inodes int64 `json:"inodes,omitempty"`

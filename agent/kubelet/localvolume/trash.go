@@ -100,6 +100,22 @@ func (m *Manager) takeOutOfTrash(p place) error {
 	return errors.Join(move(p.trashed(), p.live()), atomicfile.Remove(p.stampFile()))
 }
 
+// Postpone lets the time of a volume in the trash begin again. It succeeds if the volume is not there.
+func (m *Manager) Postpone(_ context.Context, t volumeapi.Target) error {
+	err := m.change(t.Path, func(p place) error {
+		e := p.entry()
+		if !e.stamped || !exists(p.trashed()) {
+			return nil
+		}
+		e.Clock = m.clock(p.dir)
+		return e.save()
+	})
+	if errors.Is(err, errNoVolume) {
+		return nil
+	}
+	return err
+}
+
 // Purge erases a volume that is in the trash. It succeeds if the volume does not exist. A large one may take
 // longer to disappear from the disk.
 func (m *Manager) Purge(ctx context.Context, t volumeapi.Target) error {

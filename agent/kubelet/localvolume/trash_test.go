@@ -132,6 +132,7 @@ func TestExpiry(t *testing.T) {
 		"stamp lost":          {func(n *node) { must(n.t, os.Remove(n.place(name).stampFile())) }, 7 * day},
 		"stamp damaged":       {func(n *node) { must(n.t, os.WriteFile(n.place(name).stampFile(), nil, 0o600)) }, 7 * day},
 		"clock damaged":       {func(n *node) { must(n.t, os.WriteFile(filepath.Join(n.dir, trashDir, clockFile), nil, 0o600)) }, 7 * day},
+		"postponed":           {func(n *node) { must(n.t, n.Postpone(n.t.Context(), volumeapi.Target{Path: n.place(name).trashed()})) }, 7 * day},
 		"trash turned off":    {func(n *node) { n.cfg.KeepDeleted = -1 }, 4 * day},
 		"longer setting":      {func(n *node) { n.cfg.KeepDeleted = 8 * day }, 5 * day},
 	} {

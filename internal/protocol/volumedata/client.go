@@ -51,6 +51,11 @@ func (c Client) Retire(ctx context.Context, node string, v Held) error {
 	return c.call(ctx, node, "retire", v, &struct{}{})
 }
 
+// Postpone lets the time of a volume in the trash begin again.
+func (c Client) Postpone(ctx context.Context, node, path string) error {
+	return c.call(ctx, node, "postpone", volumeapi.Target{Path: path}, &struct{}{})
+}
+
 // Discard removes a copy, if it exists.
 func (c Client) Discard(ctx context.Context, d Discard) error {
 	return c.call(ctx, d.Node, "discard", d, &struct{}{})

@@ -129,6 +129,9 @@ func (n *nodeRun) discard(ctx context.Context, at volumedata.Place, v *volume) e
 func (n *nodeRun) compare(ctx context.Context, v *volume) error {
 	held := n.report.Find(v.directory())
 	has := held != nil
+	if has && held.Trashed { // it must not expire while the cluster has the volume, because it may be the newest data
+		n.retry(n.repos.Nodes.Postpone(ctx, n.node, held.Path))
+	}
 	switch {
 	case v.status.Transfer.ID != "":
 		if has && v.node != n.node {
@@ -141,7 +144,7 @@ func (n *nodeRun) compare(ctx context.Context, v *volume) error {
 		return nil
 	case has && (held.Trashed || !slices.Contains(v.status.Former, n.node)):
 		// Replaced data gets another name in the trash, so this was the volume itself when it was deleted.
-		n.again(time.Hour) // it may expire
+		n.again(time.Hour)
 		return n.setStatus(ctx, v, func(s *volumedata.Status) { s.Elsewhere = n.node })
 	case has && !n.isIntact(ctx, v):
 		return cmp.Or(n.setStatus(ctx, v, func(s *volumedata.Status) { s.Elsewhere = n.node }), errors.New("its successor is not there"))
