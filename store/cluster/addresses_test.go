@@ -52,12 +52,14 @@ func TestReassignedAddresses(t *testing.T) {
 		"followers swap":           {"a", "c", "b"},
 		"leader and follower swap": {"b", "a", "c"},
 		"followers shift":          {"a", "c", "d"},
+		"a follower stays off":     {"a", "c"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newServers(t, "a", "b", "c")
 				c.write("a", "pods/x", "1")
 				c.closeAll()
+				c.names = c.names[:len(addresses)]
 				for i, name := range c.names {
 					time.Sleep(rand.N(3 * time.Second))
 					cfg := c.config(addresses[i])
@@ -65,9 +67,12 @@ func TestReassignedAddresses(t *testing.T) {
 					c.start(cfg)
 				}
 				time.Sleep(time.Minute)
-				for _, name := range c.names {
+				for i, name := range c.names {
 					c.write(name, "pods/x", name)
 					c.wantRead(name, nil)
+					if server := c.open["a"].Servers(t.Context())[i]; server.Address != addresses[i] || !server.Reachable || !server.Voter {
+						t.Errorf("the server at %s is listed as %+v", addresses[i], server)
+					}
 				}
 			})
 		})

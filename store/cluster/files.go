@@ -107,8 +107,8 @@ func (f *Files) Servers() (raft.Configuration, error) {
 			return raft.Configuration{}, fmt.Errorf("entry %d of the raft log: %w", index, err)
 		}
 		if entry.Type == raft.LogConfiguration {
-			return raft.DecodeConfiguration(entry.Data), nil
+			return withoutMarks(raft.DecodeConfiguration(entry.Data)), nil
 		}
 	}
-	return newest.Configuration, nil
+	return withoutMarks(newest.Configuration), nil
 }

@@ -95,7 +95,9 @@ func (s *Store) addressOf(id raft.ServerID) string {
 }
 
 // servers returns the servers of the cluster.
-func (s *Store) servers() []raft.Server { return s.raft.GetConfiguration().Configuration().Servers }
+func (s *Store) servers() []raft.Server {
+	return withoutMarks(s.raft.GetConfiguration().Configuration()).Servers
+}
 
 // call sends a request to another server. The error is rpc.ErrNotLeader if that server cannot have
 // processed the request.

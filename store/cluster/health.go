@@ -82,14 +82,16 @@ func (s *Store) Reachable() []string {
 	return s.health.addresses
 }
 
-// ServerAt returns the name of the server at an address, host:port, "" if there is none.
+// ServerAt returns the name of the server at an address, host:port, "" if there is none. If a server that is off
+// had the address before, it is the one that the leader has heard last.
 func (s *Store) ServerAt(address string) string {
+	var found raft.ServerID
 	for _, server := range s.servers() {
-		if string(server.Address) == address {
-			return string(server.ID)
+		if string(server.Address) == address && (found == "" || s.health.seen(server.ID).After(s.health.seen(found))) {
+			found = server.ID
 		}
 	}
-	return ""
+	return string(found)
 }
 
 // setReachable records which servers answer, and calls Config.Changed if that has changed.

@@ -28,8 +28,8 @@ func checkIdentities(inner transport) transport {
 func (t *identityTransport) locate(id raft.ServerID, recorded raft.ServerAddress) raft.ServerAddress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.recorded[id] = recorded
-	return cmp.Or(t.moved[id], recorded)
+	t.recorded[id] = withoutMark(recorded)
+	return cmp.Or(t.moved[id], t.recorded[id])
 }
 
 // missed notes that a server has not answered at an address. other is the one that has, "" for none.

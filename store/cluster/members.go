@@ -283,10 +283,11 @@ func (s *Store) handleAdd(ctx context.Context, body []byte) error {
 			return err
 		}
 	}
-	// A voter keeps its vote.
-	add := func() raft.Future {
-		return s.raft.AddNonvoter(raft.ServerID(m.ID), raft.ServerAddress(m.Address), 0, changeTimeout)
+	id, address := raft.ServerID(m.ID), raft.ServerAddress(m.Address)
+	if !m.Empty {
+		address = s.markIfTaken(id, address)
 	}
+	add := func() raft.Future { return s.raft.AddNonvoter(id, address, 0, changeTimeout) } // a voter keeps its vote
 	if err := s.await(ctx, add); err != nil {
 		return proposeError(err)
 	}

@@ -93,7 +93,7 @@ func (s *Store) manageVoters(ctx context.Context, v *voters) time.Duration {
 		return healthInterval
 	case d.promote:
 		s.log.Info("a server has caught up and becomes a voter", "server", d.id)
-		err = s.raft.AddVoter(d.id, raft.ServerAddress(s.addressOf(d.id)), 0, changeTimeout).Error()
+		err = s.raft.AddVoter(d.id, s.markIfTaken(d.id, raft.ServerAddress(s.addressOf(d.id))), 0, changeTimeout).Error()
 	default:
 		s.log.Warn("a voter has been unreachable for too long, a standby server replaces it", "server", d.id, "after", replaceAfter)
 		err = s.raft.DemoteVoter(d.id, 0, changeTimeout).Error()

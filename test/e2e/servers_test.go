@@ -232,6 +232,39 @@ func TestServerRefused(t *testing.T) {
 	refused(t, same.Run("skiff", "server", "--server", first.URL(), "--token", token), 1, `^skiff: join: the name one is taken by the server at .*: choose another --node-name$`)
 }
 
+// TestServersSwapAddresses starts two servers at each other's addresses, as after a power cut that the router has had too.
+func TestServersSwapAddresses(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t)
+	one, two := c.servers[0], c.servers[1]
+	for _, h := range c.servers {
+		h.Stop()
+	}
+	one.SwapAddresses(two)
+	for _, h := range c.servers {
+		h.Launch()
+	}
+	for _, h := range c.servers {
+		h.AwaitReady()
+		c.awaitServers(t, h, allVote)
+		eventually(t, "the Service of the API has the server at its new address", func() error {
+			all := h.Kubectl("get", "endpointslice", "kubernetes", "-o", `jsonpath={range .endpoints[*]}{.nodeName} {.addresses[0]};{end}`)
+			if !strings.Contains(all, fmt.Sprintf("%s %s;", h.NodeName, h.Addr)) {
+				return errors.New(all)
+			}
+			return nil
+		})
+		for _, node := range c.servers {
+			eventually(t, h.NodeName+" reaches "+node.NodeName, func() error {
+				if r := h.Run("kubectl", "get", "--raw", "/api/v1/nodes/"+node.NodeName+"/proxy/healthz"); r.Code != 0 {
+					return errors.New(r.Stderr)
+				}
+				return nil
+			})
+		}
+	}
+}
+
 // TestServerLeaves changes the address of a server, removes the server, and lets it join again with
 // the same name.
 func TestServerLeaves(t *testing.T) {

@@ -37,7 +37,21 @@ func (h *Host) setPort(set func(netlink.Link) error) {
 // Renumber replaces the host's addresses with others of its network, as after an expired DHCP lease.
 func (h *Host) Renumber() {
 	h.t.Helper()
-	old, addr := h.network.addresses(h.Addr), h.network.next().Addr()
+	h.renumber(h.network.next().Addr())
+}
+
+// SwapAddresses gives two hosts of a network each other's addresses, as after the DHCP server has lost its leases.
+func (h *Host) SwapAddresses(other *Host) {
+	h.t.Helper()
+	own, its := h.Addr, other.Addr
+	h.Renumber()
+	other.renumber(own)
+	h.renumber(its)
+}
+
+func (h *Host) renumber(addr netip.Addr) {
+	h.t.Helper()
+	old := h.network.addresses(h.Addr)
 	err := h.place.inside(func() error {
 		for _, a := range old {
 			if err := removeAddress(uplink, a); err != nil {
