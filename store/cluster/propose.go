@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -166,6 +167,9 @@ func (s *Store) propose(ctx context.Context, queue <-chan *proposal, gather func
 		}
 		var batch []*proposal
 		batch, next = collect(next, queue)
+		if queue == s.queue.patient { // the log stores the difference from the last entry with the same keys in the same order
+			slices.SortStableFunc(batch, func(a, b *proposal) int { return strings.Compare(a.ops[0].Key, b.ops[0].Key) })
+		}
 		if len(batch) > 0 {
 			s.commit(ctx, batch)
 		}
@@ -186,11 +190,28 @@ func (s *Store) startProposers(ctx context.Context) {
 	s.done.Go(func() {
 		s.propose(ctx, s.queue.patient, func() {
 			if len(s.queue.patient) < maxTxns {
-				// All servers choose the same moment, if their clocks agree.
-				chans.Sleep(ctx, store.Patience-time.Duration(time.Now().UnixNano())%store.Patience)
+				chans.Sleep(ctx, untilRenewals(time.Now()))
 			}
 		})
 	})
+}
+
+// untilRenewals returns how long patient proposals wait, at most store.Patience. All servers choose the same moments, if
+// their clocks agree.
+//
+// The holder of a lease sleeps for retryPeriod after each renewal. At evenly spaced moments, each holder would keep its
+// own. These are uneven: after the last one of a cycle, a holder is just in time for the last of the next cycle, and
+// after any other, for the one before that. So within a few renewals, all holders share one sync per cycle.
+func untilRenewals(now time.Time) time.Duration {
+	const (
+		retryPeriod = 2 * time.Second // the default of client-go and controller-runtime
+		cycle, step = retryPeriod + store.Patience, retryPeriod/3 + 1
+	)
+	phase := time.Duration(uint64(now.UnixNano()) % uint64(cycle))
+	if phase >= retryPeriod {
+		return cycle - phase
+	}
+	return step - phase%step
 }
 
 // collect returns first and the queued proposals that can share its entry. next is a proposal that

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 
 	"skiff/store"
 )
@@ -48,26 +49,22 @@ func Volatile(data []byte) bool {
 }
 
 // Renewal reports whether the encoded command is volatile, and only replaces values that exist, as the renewals of
-// leases do. If it has a single operation, key is its key, a part of data.
-func Renewal(data []byte) (key []byte, is bool) {
+// leases do. keys is a checksum of its keys, in their order.
+func Renewal(data []byte) (keys uint32, is bool) {
 	if !Volatile(data) || data[1] != KindTxns {
-		return nil, false
+		return 0, false
 	}
-	d, ops := decoder{rest: data[3:]}, 0
+	d := decoder{rest: data[3:]}
 	for range d.count(1) {
 		for range d.count(3) {
 			flags := d.byte()
-			if key = d.bytes(); d.varint() <= 0 || flags&opDelete != 0 {
-				return nil, false
+			if keys, is = crc32.Update(keys, crc32.IEEETable, d.bytes()), true; d.varint() <= 0 || flags&opDelete != 0 {
+				return 0, false
 			}
 			d.bytes()
-			ops++
 		}
 	}
-	if ops > 1 {
-		key = nil
-	}
-	return key, ops > 0 && d.err == nil
+	return keys, is && d.err == nil
 }
 
 // Encode returns the encoding of c: version, kind, flags, and the revision as a varint for kinds

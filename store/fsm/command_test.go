@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"hash/crc32"
 	"strings"
 	"testing"
 
@@ -97,18 +98,18 @@ func TestRenewal(t *testing.T) {
 	update := store.Op{Key: "leases/a", Value: []byte("1"), Expect: 7, Volatile: true}
 	for name, tc := range map[string]struct {
 		txns [][]store.Op
-		key  string
+		keys string
 		is   bool
 	}{
 		"one":            {[][]store.Op{{update}}, "leases/a", true},
-		"two":            {[][]store.Op{{update}, {update}}, "", true},
+		"two":            {[][]store.Op{{update}, {update}}, "leases/aleases/a", true},
 		"durable":        {txns: [][]store.Op{{update}, {{Key: "pods/a", Value: []byte("1"), Expect: 7}}}},
 		"a new event":    {txns: [][]store.Op{{update}, {{Key: "events/a", Value: []byte("1"), Volatile: true}}}},
 		"a deletion":     {txns: [][]store.Op{{{Key: "events/a", Expect: 7, Volatile: true}}}},
 		"no transaction": {},
 	} {
-		if key, is := Renewal((&Command{Kind: KindTxns, Txns: tc.txns}).Encode()); string(key) != tc.key || is != tc.is {
-			t.Errorf("%s: got %q, %v, want %q, %v", name, key, is, tc.key, tc.is)
+		if keys, is := Renewal((&Command{Kind: KindTxns, Txns: tc.txns}).Encode()); keys != crc32.ChecksumIEEE([]byte(tc.keys)) || is != tc.is {
+			t.Errorf("%s: got %#x, %v, want the checksum of %q, %v", name, keys, is, tc.keys, tc.is)
 		}
 	}
 }

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// MaxBuffered is how long a renewal stays in the buffer at most. The kernel takes another half minute to write it.
-	MaxBuffered = store.MaxVolatileAge - time.Minute
+	// MaxBuffered is how long a renewal stays in the buffer at most. The kernel takes another 35 s to write it. It is a
+	// little more than the five minutes between the rows of the server's history, which take the buffer along.
+	MaxBuffered = store.MaxVolatileAge - 45*time.Second
 	// bufferIDSize is the length of the ID at the start of the buffer's file.
 	bufferIDSize = 26
 )
@@ -92,15 +93,16 @@ func (l *Log) BufferID() string {
 	return l.buffer.id
 }
 
-// drainLater makes sure that what is in the buffer reaches the journal within MaxBuffered.
+// drainLater makes sure that the first record of the buffer reaches the journal within MaxBuffered.
 func (l *Log) drainLater() {
 	if l.drainTimer != nil {
+		l.drainTimer.Reset(MaxBuffered)
 		return
 	}
 	l.drainTimer = time.AfterFunc(MaxBuffered, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.drainTimer = nil; l.usable() != nil {
+		if l.usable() != nil {
 			return
 		}
 		if err := l.active().drain(); err != nil {

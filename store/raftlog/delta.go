@@ -16,7 +16,7 @@ const (
 	minCopy = 4
 	// maxSkip is how far ahead in the base a copy is looked for.
 	maxSkip = 32
-	// maxRenewal limits the entries that are compared, in bytes, and maxBases the keys that a journal remembers.
+	// maxRenewal limits the entries that are compared, in bytes, and maxBases the bases that a journal remembers.
 	maxRenewal = 16 << 10
 	maxBases   = 2048
 )
@@ -77,14 +77,14 @@ func applyDelta(delta, base []byte) ([]byte, error) {
 	return data, nil
 }
 
-// shorten returns a renewal of key as it is stored: as a difference if that saves half of it. Otherwise, it becomes the
+// shorten returns a renewal of keys as it is stored: as a difference if that saves half of it. Otherwise, it becomes the
 // base of the next ones. An entry in bases is only a hint, so it does no harm if the log is truncated.
-func (j *journal) shorten(log *raft.Log, key []byte) *raft.Log {
+func (j *journal) shorten(log *raft.Log, keys uint32) *raft.Log {
 	if j.version < deltaVersion || len(log.Data) > maxRenewal {
 		return log
 	}
 	var base raft.Log
-	if index := j.bases[string(key)]; j.has(index) {
+	if index := j.bases[keys]; j.has(index) {
 		if _, err := j.read(index, &base); err == nil && base.Type&isDelta == 0 {
 			short := *log
 			short.Type |= isDelta
@@ -94,9 +94,9 @@ func (j *journal) shorten(log *raft.Log, key []byte) *raft.Log {
 		}
 	}
 	if j.bases == nil || len(j.bases) == maxBases {
-		j.bases = map[string]uint64{}
+		j.bases = map[uint32]uint64{}
 	}
-	j.bases[string(key)] = log.Index
+	j.bases[keys] = log.Index
 	return log
 }
 

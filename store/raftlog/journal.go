@@ -52,8 +52,8 @@ type journal struct {
 	buf        []byte
 	// buffer has the last records, if it is not nil.
 	buffer *buffer
-	// bases has the index of the entry that the next renewal of a key is compared with.
-	bases map[string]uint64
+	// bases has the index of the entry that the next renewal of the same keys is compared with.
+	bases map[uint32]uint64
 	// retired is set if the file must not be reused, see Log.StopRecycling.
 	retired bool
 }

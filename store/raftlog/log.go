@@ -33,9 +33,9 @@ type Options struct {
 	Spares int
 	// Volatile reports whether a power cut may lose a command.
 	Volatile func(data []byte) bool
-	// Renewal reports whether a volatile command only replaces values by similar ones, and returns the key if it has a
-	// single one. Such commands are stored as differences, and wait in the Buffer.
-	Renewal func(data []byte) (key []byte, is bool)
+	// Renewal reports whether a volatile command only replaces values by similar ones, and returns a checksum of
+	// their keys. Such commands are stored as differences, and wait in the Buffer.
+	Renewal func(data []byte) (keys uint32, is bool)
 	// Buffer is the path of a file in memory, which outlives the process; "" for none. Its directory must exist.
 	Buffer string
 	// Synced is called with the duration of each fdatasync in the write path.
@@ -58,7 +58,7 @@ type Log struct {
 	journals []*journal
 	// spares are the next journals, in order.
 	spares []*journal
-	// buffer is nil if there is none. drainTimer is nil unless it has been written to lately.
+	// buffer is nil if there is none. drainTimer is nil until it is first written to.
 	buffer     *buffer
 	drainTimer *time.Timer
 	// generation is the latest generation of a journal.
@@ -326,24 +326,24 @@ func (l *Log) store(logs []*raft.Log) error {
 func (l *Log) append(logs []*raft.Log, committed uint64, durable bool) error {
 	a, stored, b := l.active(), slices.Clone(logs), l.buffer
 	for i, log := range logs {
-		key, renews := l.renewal(log)
-		if key != nil {
-			stored[i] = a.shorten(log, key)
+		keys, renews := l.renewal(log)
+		if renews {
+			stored[i] = a.shorten(log, keys)
 		}
 		// At a start, a journal without a record in its file counts as a spare one.
 		if !renews || durable || a.empty() {
 			b = nil
 		}
 	}
-	if b != nil {
+	if b != nil && a.buffered() == 0 {
 		l.drainLater()
 	}
 	return a.append(stored, committed, b)
 }
 
-func (l *Log) renewal(log *raft.Log) (key []byte, is bool) {
+func (l *Log) renewal(log *raft.Log) (keys uint32, is bool) {
 	if log.Type != raft.LogCommand || l.opts.Renewal == nil {
-		return nil, false
+		return 0, false
 	}
 	return l.opts.Renewal(log.Data)
 }

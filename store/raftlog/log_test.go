@@ -75,11 +75,11 @@ func (d *disk) open() *Log {
 	d.t.Helper()
 	l, err := Open(Options{
 		Dir: d.dir, JournalSize: d.size, Buffer: d.buffer(),
-		Renewal: func(data []byte) ([]byte, bool) {
+		Renewal: func(data []byte) (uint32, bool) {
 			if !strings.HasPrefix(string(data), "vr") {
-				return nil, false
+				return 0, false
 			}
-			return data[:3], true
+			return uint32(data[2]), true
 		},
 		Volatile: func(data []byte) bool { return strings.HasPrefix(string(data), "v") },
 		OpenFile: func(path string, size int64) (File, error) {

@@ -57,6 +57,24 @@ func TestRenewalsWait(t *testing.T) {
 			t.Errorf("%d writes to the journal, want one", writes())
 		}
 		check(t, l, want, 1)
+
+		// Any other entry takes the buffer along, and the time of the next renewal counts from its own append.
+		renew(t, l, 101, want)
+		time.Sleep(MaxBuffered / 2)
+		want[102] = "v, a new event"
+		if err := l.StoreLog(entry(102, want[102])); err != nil {
+			t.Fatal(err)
+		}
+		before := writes()
+		renew(t, l, 103, want)
+		time.Sleep(MaxBuffered - time.Second)
+		if renew(t, l, 104, want); writes() != before {
+			t.Errorf("%d more writes to the journal, want none yet", writes()-before)
+		}
+		if time.Sleep(time.Second); writes() != before+1 {
+			t.Errorf("%d more writes to the journal, want one", writes()-before)
+		}
+		check(t, l, want, 2)
 	})
 }
 

@@ -96,7 +96,7 @@ func startCards(b *testing.B, n int) (servers []*host.Host) {
 // fillJournals writes until the store reuses its journals. A new box fills them with zeros ahead of its records, which it
 // does once, and not every day.
 func (c *cluster) fillJournals() {
-	const size, journals = 64 << 10, 5
+	const size, journals = 64 << 10, 10 // the log has up to five, and three spare ones
 	maps := c.client.CoreV1().ConfigMaps(namespace)
 	filler := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "filler"}, BinaryData: map[string][]byte{"data": make([]byte, size)}}
 	for range journals * raftlog.DefaultJournalSize / size {
