@@ -132,7 +132,9 @@ func (s *Store) maintainMembership(ctx context.Context) {
 			if !s.confirmJoined() {
 				next = time.After(catchUpInterval)
 			}
-			s.announceAddress(ctx)
+			if !s.announceAddress(ctx) {
+				next = time.After(healthInterval)
+			}
 		default:
 			v = voters{}
 			s.findLeader(ctx)

@@ -29,16 +29,21 @@ func (s *Store) confirmJoined() bool {
 	return true
 }
 
-// announceAddress sends this server's address to the leader if the cluster has a different one.
-func (s *Store) announceAddress(ctx context.Context) {
+// announceAddress sends this server's address to the leader if the cluster has a different one. It reports
+// whether that is done.
+func (s *Store) announceAddress(ctx context.Context) bool {
 	address := s.address()
 	if known := raft.ServerAddress(s.addressOf(s.self())); known == "" || known == address {
-		return
+		return true
 	}
 	s.log.Info("this server has a new address, telling the others", "address", address)
-	if err := s.Add(ctx, s.id.Node, string(address), false); err != nil && ctx.Err() == nil {
-		s.log.Warn("cannot tell the others this server's address", "address", address, "err", err)
+	asking, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	err := s.Add(asking, s.id.Node, string(address), false)
+	if err != nil && ctx.Err() == nil {
+		s.log.Warn("cannot tell the others this server's address, retrying", "address", address, "err", err)
 	}
+	return err == nil
 }
 
 // join asks one seed after the other to add this server to their cluster, until one does.

@@ -158,7 +158,7 @@ func (v *survey) check() error {
 
 // checkLost returns an error if the cluster works, or would with this server.
 func (v *survey) checkLost() error {
-	voters, there := 0, 0
+	voters, there := 0, map[string]bool{} // by name, because two servers may be recorded with one address
 	for _, server := range v.servers {
 		st, answers := v.statuses[string(server.Address)]
 		switch {
@@ -170,13 +170,15 @@ func (v *survey) checkLost() error {
 		}
 		if server.Suffrage == raft.Voter {
 			voters++
-			if answers && st.Member || string(server.ID) == v.self {
-				there++
+			if string(server.ID) == v.self {
+				there[v.self] = true
+			} else if answers && st.Member {
+				there[st.ID] = true
 			}
 		}
 	}
-	if there > voters/2 && voters > 1 {
-		return fmt.Errorf("%d of %d servers are reachable, which is a quorum: the cluster is not lost, start this server normally", there, voters)
+	if len(there) > voters/2 && voters > 1 {
+		return fmt.Errorf("%d of %d servers are reachable, which is a quorum: the cluster is not lost, start this server normally", len(there), voters)
 	}
 	return nil
 }

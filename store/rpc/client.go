@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -35,32 +36,32 @@ func (t *Transport) Call(ctx context.Context, address string, kind byte, body []
 	return answer.body, responseError(answer)
 }
 
-// Disconnect closes the connection to address and fails the requests that are waiting on it,
+// Disconnect closes the connections to address and fails the requests that are waiting on them,
 // because that server no longer leads, or is partitioned.
 func (t *Transport) Disconnect(address string) {
 	t.mu.Lock()
-	c := t.clients[address]
-	delete(t.clients, address)
-	t.mu.Unlock()
-	if c != nil {
+	defer t.mu.Unlock()
+	for _, c := range t.clients[address] {
 		c.close()
 	}
+	delete(t.clients, address)
 }
 
-// client returns the client for address. It creates a new one if there is none, or if it is closed.
+// client returns the client for address. It creates a new one if there is none, or if it is closed or suspect.
 func (t *Transport) client(address string) (*client, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
 		return nil, net.ErrClosed
 	}
-	c := t.clients[address]
-	if c == nil || c.isClosed() {
-		c = &client{transport: t, address: address, dialled: make(chan struct{}), done: make(chan struct{}), waiting: map[uint64]chan frame{}}
-		t.clients[address] = c
+	open := slices.DeleteFunc(t.clients[address], (*client).isClosed)
+	if len(open) == 0 || open[len(open)-1].suspect.Load() {
+		c := &client{transport: t, address: address, dialled: make(chan struct{}), done: make(chan struct{}), waiting: map[uint64]chan frame{}}
+		open = append(open, c)
 		t.done.Go(c.run)
 	}
-	return c, nil
+	t.clients[address] = open
+	return open[len(open)-1], nil
 }
 
 // client is a connection for requests to another server.
@@ -75,9 +76,15 @@ type client struct {
 	// gotGoAway reports whether the other server has sent goAway. It will not process the requests
 	// that it has not answered by then.
 	gotGoAway atomic.Bool
+	// received counts the responses. suspect is set if a request has timed out without any since it was sent. The
+	// connection may be dead, as after this server's address has changed, and TCP would take a quarter of an hour to
+	// notice. So it gets no new requests, and is closed when the others have ended.
+	received atomic.Uint64
+	suspect  atomic.Bool
 
 	mu      sync.Mutex
 	number  uint64
+	calls   int
 	waiting map[uint64]chan frame
 }
 
@@ -113,6 +120,7 @@ func (c *client) read(conn net.Conn) {
 			c.gotGoAway.Store(true)
 			return
 		}
+		c.received.Add(1)
 		c.mu.Lock()
 		answer := c.waiting[f.number]
 		delete(c.waiting, f.number)
@@ -151,13 +159,17 @@ func (c *client) call(ctx context.Context, kind byte, body []byte) (frame, error
 	answer := make(chan frame, 1)
 	c.mu.Lock()
 	c.number++
-	number := c.number
+	c.calls++
+	number, received := c.number, c.received.Load()
 	c.waiting[number] = answer
 	c.mu.Unlock()
 	defer func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.waiting, number)
+		if c.calls--; c.calls == 0 && c.suspect.Load() {
+			c.close()
+		}
 	}()
 	if c.isClosed() {
 		return frame{}, ErrNotSent
@@ -170,6 +182,9 @@ func (c *client) call(ctx context.Context, kind byte, body []byte) (frame, error
 	case f := <-answer:
 		return f, nil
 	case <-ctx.Done():
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) && c.received.Load() == received {
+			c.suspect.Store(true)
+		}
 		return frame{}, fmt.Errorf("%w: %w", store.ErrUnknownOutcome, ctx.Err())
 	case <-c.done:
 	}

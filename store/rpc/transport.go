@@ -57,8 +57,8 @@ type Transport struct {
 	closed bool
 	// accepted counts the connections from other servers, except for those passed to raft.
 	accepted sync.WaitGroup
-	// clients are the connections for this server's requests, by address.
-	clients map[string]*client
+	// clients are the connections for this server's requests, by address. All but the last one are suspect.
+	clients map[string][]*client
 }
 
 // New returns a Transport that does not accept connections yet. The cluster's identity separates
@@ -66,7 +66,7 @@ type Transport struct {
 // from the same backup. foreign gets the requests of those servers, and should return
 // ErrClusterMismatch for most. A Transport that is not started needs no handlers.
 func New(network Network, cluster string, handler, foreign Handler, log *slog.Logger) *Transport {
-	t := &Transport{network: network, cluster: cluster, handler: handler, foreign: foreign, log: log, clients: map[string]*client{}}
+	t := &Transport{network: network, cluster: cluster, handler: handler, foreign: foreign, log: log, clients: map[string][]*client{}}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	t.draining, t.drain = context.WithCancel(t.ctx)
 	t.raft = &streamLayer{transport: t, conns: make(chan net.Conn)}

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"skiff/internal/chans"
+	"skiff/store"
 	"skiff/store/rpc"
 	"skiff/store/storetest"
 )
@@ -101,4 +105,70 @@ func TestClose(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// renumbered is a network whose connections lose all that is written to them once the address has changed.
+type renumbered struct {
+	rpc.Network
+	changes atomic.Int32
+}
+
+type strandedConn struct {
+	net.Conn
+	stranded func() bool
+}
+
+func (n *renumbered) Dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := n.Network.Dial(ctx, address)
+	before := n.changes.Load()
+	return strandedConn{conn, func() bool { return n.changes.Load() != before }}, err
+}
+
+func (c strandedConn) Write(p []byte) (int, error) {
+	if c.stranded() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+// TestDeadConnection checks that a connection is replaced after a timeout, and what becomes of the other requests on it.
+func TestDeadConnection(t *testing.T) {
+	for name, disconnect := range map[string]bool{"a slow request ends": false, "the leader is replaced": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const quick, slow = 1, 2
+				lan, discard := storetest.NewNetwork(t), slog.New(slog.DiscardHandler)
+				asked := rpc.New(lan.Host("a"), "cluster", func(ctx context.Context, kind byte, _ []byte) ([]byte, error) {
+					if kind == slow {
+						chans.Sleep(ctx, time.Minute)
+					}
+					return nil, nil
+				}, nil, discard)
+				asked.Start()
+				defer asked.Close()
+				b := &renumbered{Network: lan.Host("b")}
+				asks := rpc.New(b, "cluster", nil, nil, discard)
+				defer asks.Close()
+				call := func(kind byte, timeout time.Duration) error {
+					ctx, cancel := context.WithTimeout(t.Context(), timeout)
+					defer cancel()
+					_, err := asks.Call(ctx, "a", kind, nil)
+					return err
+				}
+				pending := make(chan error)
+				go func() { pending <- call(slow, time.Hour) }()
+				time.Sleep(time.Second)
+				b.changes.Add(1)
+				if lost, next := call(quick, time.Second), call(quick, time.Second); !errors.Is(lost, store.ErrUnknownOutcome) || next != nil {
+					t.Errorf("the requests after the change: %v, then %v", lost, next)
+				}
+				if disconnect {
+					asks.Disconnect("a")
+				}
+				if err := <-pending; (err != nil) != disconnect {
+					t.Errorf("the request from before the change: %v", err)
+				}
+			})
+		})
+	}
 }

@@ -232,8 +232,9 @@ func TestServerRefused(t *testing.T) {
 	refused(t, same.Run("skiff", "server", "--server", first.URL(), "--token", token), 1, `^skiff: join: the name one is taken by the server at .*: choose another --node-name$`)
 }
 
-// TestServersSwapAddresses starts two servers at each other's addresses, as after a power cut that the router has had too.
-func TestServersSwapAddresses(t *testing.T) {
+// TestServersChangeAddresses starts two servers at each other's addresses, as after a power cut that the router has had
+// too. Then the leader gets another one while it runs.
+func TestServersChangeAddresses(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
 	one, two := c.servers[0], c.servers[1]
@@ -263,6 +264,12 @@ func TestServersSwapAddresses(t *testing.T) {
 			})
 		}
 	}
+
+	// Only the leader has connections to all others, which it cannot use any more.
+	leader, others := c.leader(t, one)
+	leader.Renumber()
+	c.awaitServers(t, others[0], func(list string) bool { return allVote(list) && strings.Contains(list, leader.Addr.String()) })
+	eventually(t, "the former leader accepts writes", createsConfigMap(leader, "renumbered"))
 }
 
 // TestServerLeaves changes the address of a server, removes the server, and lets it join again with
