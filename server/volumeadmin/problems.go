@@ -24,6 +24,8 @@ func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 		switch present := o.after[c.Spec.VolumeName]; {
 		case c.Spec.VolumeName == v.Name && v.State == Deleted && present != nil && !volumeapi.IsReclaimed(present):
 			continue // another node's trash has it, which is VolumeOnTwoNodes
+		case c.Spec.VolumeName != v.Name && present != nil && volumedata.StatusOf(present).Elsewhere != "":
+			continue // this is what a move has left behind, and VolumeOnTwoNodes offers what came after it
 		case c.Spec.VolumeName == v.Name:
 			list = append(list, volumeapi.Problem{Name: "VolumeDisplaced", Claim: key, What: fmt.Sprintf("PVC %s is waiting for its volume, which is %s", key, where), Do: "skiff volume undelete " + v.Name})
 		case present != nil && !volumeapi.IsChosen(present) && !isRestoredFrom(present, v.Name):

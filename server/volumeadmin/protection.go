@@ -33,6 +33,8 @@ func (s *Server) backupOptions(ctx context.Context) (options *backup.VolumeOptio
 // wayBack says how a claim gets data again if its own is lost.
 func wayBack(claim string, s volumedata.Status) string {
 	switch standby, saved := s.Standby.Time, s.Backup.Latest.Time; {
+	case s.Elsewhere != "":
+		return fmt.Sprintf("if the data is lost, go on with that on node %s, which may be the newest: skiff volume failover %s --node %[1]s", s.Elsewhere, claim)
 	case standby.After(saved):
 		return fmt.Sprintf("if the data is lost, go on with the standby of %s: skiff volume failover %s", ago(standby), claim)
 	case !saved.IsZero():
@@ -131,7 +133,7 @@ func (c *protection) check(options *backup.VolumeOptions) {
 		c.add("VolumeTransferPending", "wait; `skiff volume list` shows how far it is", "is waiting for the %s", t).Passing = true
 		return
 	case s.Elsewhere != "":
-		c.add("VolumeOnTwoNodes", fmt.Sprintf("compare them, and if that one is right: skiff volume failover %s --node %s; otherwise rename its directory, and restart skiff there", claim, s.Elsewhere),
+		c.add("VolumeOnTwoNodes", fmt.Sprintf("compare them, and if that one is right: skiff volume failover %s --node %s; otherwise move its directory on that node to another place", claim, s.Elsewhere),
 			"belongs on node %s, but node %s says that it has its data too, perhaps in its trash, as after a restore of the cluster to a time before a move", c.Node, s.Elsewhere)
 	}
 	switch {

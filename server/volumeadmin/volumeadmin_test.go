@@ -135,6 +135,17 @@ func TestInTrashElsewhere(t *testing.T) {
 	if got := o.displaced([]Volume{{Volume: trashed, Node: box.Name, State: Deleted}}); len(got) > 0 {
 		t.Errorf("got %v, want no problem", got)
 	}
+	// The move has left the data from before it in the first node's trash.
+	s, before := volumedata.Status{Elsewhere: box.Name}, trashed
+	before.Name = "before-the-move"
+	volumedata.SetStatus(o.after["pv"], s)
+	if got := o.displaced([]Volume{{Volume: before, Node: other.Name, State: Deleted}}); len(got) > 0 {
+		t.Errorf("got %v, want no problem", got)
+	}
+	s.Backup.Latest.Time = time.Unix(1e9, 0)
+	if got := wayBack("shop/data", s); !strings.HasSuffix(got, "failover shop/data --node "+box.Name) {
+		t.Errorf("the advice for a missing volume is not the newest data: %s", got)
+	}
 }
 
 // fakeNode answers all requests to nodes, and notes those that change something.

@@ -100,14 +100,14 @@ func (m *Manager) takeOutOfTrash(p place) error {
 	return errors.Join(move(p.trashed(), p.live()), atomicfile.Remove(p.stampFile()))
 }
 
-// Postpone lets the time of a volume in the trash begin again. It succeeds if the volume is not there.
+// Postpone lets the time of a volume in the trash begin again, unless it has just begun. It succeeds if the volume is not there.
 func (m *Manager) Postpone(_ context.Context, t volumeapi.Target) error {
 	err := m.change(t.Path, func(p place) error {
-		e := p.entry()
-		if !e.stamped || !exists(p.trashed()) {
+		e, clock := p.entry(), m.clock(p.dir)
+		if !e.stamped || !exists(p.trashed()) || clock-e.Clock < min(clockPeriod, m.keepDeleted()/2) {
 			return nil
 		}
-		e.Clock = m.clock(p.dir)
+		e.Clock = clock
 		return e.save()
 	})
 	if errors.Is(err, errNoVolume) {

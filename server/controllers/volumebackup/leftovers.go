@@ -144,7 +144,7 @@ func (n *nodeRun) compare(ctx context.Context, v *volume) error {
 		return nil
 	case has && (held.Trashed || !slices.Contains(v.status.Former, n.node)):
 		// Replaced data gets another name in the trash, so this was the volume itself when it was deleted.
-		n.again(time.Hour)
+		n.again(time.Minute) // somebody may move it away
 		return n.setStatus(ctx, v, func(s *volumedata.Status) { s.Elsewhere = n.node })
 	case has && !n.isIntact(ctx, v):
 		return cmp.Or(n.setStatus(ctx, v, func(s *volumedata.Status) { s.Elsewhere = n.node }), errors.New("its successor is not there"))
