@@ -78,3 +78,19 @@ func TestReassignedAddresses(t *testing.T) {
 		})
 	}
 }
+
+// TestUncommittedAddress has a leader record its new address in its own log, which the others never get.
+func TestUncommittedAddress(t *testing.T) {
+	withTrio(t, func(c *servers) {
+		c.net.Cut([]string{"p"}, []string{"q", "r"})
+		if err := c.open["p"].Add(c.t.Context(), "p", "new", false); err == nil {
+			c.t.Fatal("a leader that is cut off has changed its address")
+		}
+		c.stop("p")
+		cfg := c.config("new")
+		cfg.NodeID, cfg.Dir = "p", filepath.Join(c.dir, "p")
+		c.start(cfg)
+		time.Sleep(time.Minute)
+		c.write("p", "pods/x", "1")
+	})
+}

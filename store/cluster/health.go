@@ -24,8 +24,10 @@ const (
 type serverHealth struct {
 	// wakeup signals maintainMembership to check immediately.
 	wakeup chan struct{}
-	// lastWarned is when a failure to join was last logged. Only maintainMembership uses it.
-	lastWarned time.Time
+	// lastWarned is when a failure to join was last logged, and unannounced is set while a change of this server's
+	// address may only be in its own log. Only maintainMembership uses them.
+	lastWarned  time.Time
+	unannounced bool
 
 	mu sync.Mutex
 	// reachable is how many other servers answered the last status requests. foreign are those that

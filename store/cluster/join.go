@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"time"
@@ -33,14 +34,14 @@ func (s *Store) confirmJoined() bool {
 // whether that is done.
 func (s *Store) announceAddress(ctx context.Context) bool {
 	address := s.address()
-	if known := raft.ServerAddress(s.addressOf(s.self())); known == "" || known == address {
+	if known := raft.ServerAddress(s.addressOf(s.self())); !s.health.unannounced && (known == "" || known == address) {
 		return true
 	}
 	s.log.Info("this server has a new address, telling the others", "address", address)
 	asking, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	err := s.Add(asking, s.id.Node, string(address), false)
-	if err != nil && ctx.Err() == nil {
+	if s.health.unannounced = err != nil; err != nil && ctx.Err() == nil {
 		s.log.Warn("cannot tell the others this server's address, retrying", "address", address, "err", err)
 	}
 	return err == nil
@@ -89,7 +90,8 @@ func (s *Store) findLeader(ctx context.Context) {
 			s.reportRemoved()
 			return
 		}
-		if known := raft.ServerAddress(s.addressOf(s.self())); known != "" && known != s.address() {
+		// This server's own log may end with a change of its address that was never committed.
+		if known := cmp.Or(st.Recorded, s.addressOf(s.self())); known != "" && known != string(s.address()) {
 			if err := s.register(ctx, st); err != nil {
 				s.log.Debug("cannot tell the leader this server's address", "leader", st.Leader, "err", err)
 			}

@@ -51,9 +51,11 @@ type status struct {
 	// Address is the leader's address.
 	Address string `json:"address,omitempty"`
 	// Member reports whether the requesting server belongs to the cluster.
-	Member  bool   `json:"member"`
-	Applied uint64 `json:"applied"`
-	Witness bool   `json:"witness,omitempty"`
+	Member bool `json:"member"`
+	// Recorded is the address under which it does. Earlier versions send none.
+	Recorded string `json:"recorded,omitempty"`
+	Applied  uint64 `json:"applied"`
+	Witness  bool   `json:"witness,omitempty"`
 	// Full reports whether the server's disk is full.
 	Full bool `json:"full,omitempty"`
 	// Sync is the median duration of an fdatasync of its log, 0 if unknown.
@@ -73,7 +75,7 @@ func (s *Store) handleStatus(body []byte) ([]byte, error) {
 	_, leader := s.raft.LeaderWithID()
 	return json.Marshal(status{
 		ID: s.id.Node, Leader: string(leader), Address: s.addressOf(leader),
-		Member: s.isMember(raft.ServerID(q.ID)), Applied: s.fsm.Applied(), Witness: s.cfg.Witness,
+		Member: s.isMember(raft.ServerID(q.ID)), Recorded: s.addressOf(raft.ServerID(q.ID)), Applied: s.fsm.Applied(), Witness: s.cfg.Witness,
 		Full: s.diskFull(), Sync: s.diskLatency.median(), Ledger: s.lineage.ledger.Load(),
 	})
 }
