@@ -77,9 +77,10 @@ func (j *Journal) readLogs(ctx context.Context) {
 		if e.logs.node == "" {
 			continue
 		}
-		text, err := j.ask(ctx, e.logs.node, e.logs.path+"&previous=true", 64<<10)
-		if err != nil { // it has not been restarted
-			text, _ = j.ask(ctx, e.logs.node, e.logs.path, 64<<10)
+		// In this order, a restart between the two requests does no harm.
+		text, _ := j.ask(ctx, e.logs.node, e.logs.path, 64<<10)
+		if previous, err := j.ask(ctx, e.logs.node, e.logs.path+"&previous=true", 64<<10); err == nil {
+			text = previous
 		}
 		e.Log, e.logs.node = printable.Text(strings.ToValidUTF8(string(bytes.TrimRight(text[max(0, len(text)-maxLog):], "\n")), "")), ""
 		j.mu.Lock()
