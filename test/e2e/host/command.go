@@ -32,7 +32,7 @@ func (h *Host) Command(ctx context.Context, name string, args ...string) *exec.C
 	}
 	cmd := exec.CommandContext(ctx, "nsenter", h.place.enter(name, args...)...)
 	cmd.Env = h.place.environ()
-	cmd.WaitDelay = time.Second
+	cmd.WaitDelay = 10 * time.Second // on a busy machine, the last output can take more than a second to be copied
 	return cmd
 }
 
