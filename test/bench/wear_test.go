@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -14,9 +15,11 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 
+	"skiff/internal/files/datadir"
 	"skiff/store/raftlog"
 	"skiff/test/e2e/host"
 )
@@ -59,6 +62,9 @@ func BenchmarkWear(b *testing.B) {
 		if life.cronJob {
 			c.startCronJob()
 		}
+	}
+	for _, h := range boxes {
+		awaitFirstBackup(b, h)
 	}
 	time.Sleep(2 * idleSettle) // the kernel writes what the start has left in the page cache
 	for b.Loop() {
@@ -105,6 +111,18 @@ func (c *cluster) fillJournals() {
 		if err = cmp.Or(err, maps.Delete(c.b.Context(), filler.Name, metav1.DeleteOptions{})); err != nil {
 			c.b.Fatal(err)
 		}
+	}
+}
+
+// awaitFirstBackup waits for the backup that a new server makes within minutes. In a window of an hour, it would count 24
+// times, whereas later ones come twice a day.
+func awaitFirstBackup(b *testing.B, h *host.Host) {
+	err := wait.PollUntilContextTimeout(b.Context(), time.Second, 3*patience, true, func(context.Context) (bool, error) {
+		found, err := filepath.Glob(filepath.Join(h.DataDir, datadir.BackupsDir, "*.skiff"))
+		return len(found) > 0, err
+	})
+	if err != nil {
+		b.Fatalf("the first backup of %s: %v", h.NodeName, err)
 	}
 }
 
