@@ -48,7 +48,13 @@ func (m *Manager) reclaimDisk(ctx context.Context, t threshold, candidates []can
 	if !now.met(t, true) {
 		return true
 	}
-	s.missing -= max(now[t.signal].available-o[t.signal].available, 0)
+	// The same goes for what is deleted, but not free yet.
+	seen := o[t.signal]
+	coming := max(now[t.signal].available-seen.available, m.unfreed(ctx, t.signal, s.pods+s.volumes, seen))
+	if soon := (observations{t.signal: {seen.available + coming, seen.capacity}}); !soon.met(t, true) {
+		return false
+	}
+	s.missing -= coming
 	first := slices.IndexFunc(candidates, s.isWorseThanVolumes)
 	if first < 0 && m.stopOverfull(ctx, t, s.overfull) {
 		return true

@@ -32,6 +32,12 @@ func (w *world) claim(namespace, name string, size int64, used diskusage.Usage) 
 	})
 }
 
+// freeLate keeps the blocks of deleted files in use for a while, as file systems do.
+func (w *world) freeLate(bytes int64, after time.Duration) {
+	w.disk -= bytes
+	time.AfterFunc(after, func() { w.disk += bytes })
+}
+
 // TestWhoFillsTheDisk has 8 GiB and 90,000 inodes for pods and volumes, and a bystander that exceeds its request.
 func TestWhoFillsTheDisk(t *testing.T) {
 	bytes := func(n int64) diskusage.Usage { return diskusage.Usage{Bytes: n} }
@@ -65,6 +71,51 @@ func TestWhoFillsTheDisk(t *testing.T) {
 			w.volumes[1].Trashed = true
 		}, ""},
 		{"a volume that is erased during the measurement", func(w *world) { w.claim("mallory", "purged", mib, bytes(7*gib)) }, ""},
+		{"a purged volume whose blocks are freed late", func(w *world) {
+			w.claim("mallory", "old", mib, bytes(7*gib))
+			w.volumes[1].Trashed = true
+			sleep(time.Minute)
+			w.volumes = w.volumes[:1]
+			w.freeLate(7*gib, time.Minute)
+		}, ""},
+		{"files that are removed from a volume in steps, and freed late", func(w *world) {
+			w.claim("mallory", "job", mib, bytes(7*gib))
+			sleep(time.Minute)
+			for range 7 {
+				w.volumes[1].Used.Bytes -= gib
+				w.freeLate(gib, 100*time.Second)
+				sleep(11 * time.Second)
+			}
+		}, "hold job"},
+		{"a deleted volume within its claim, freed late", func(w *world) {
+			w.pods[0].volume.Bytes = 100 * mib
+			w.claim("photos", "large", 100*gib, bytes(8*gib-120*mib))
+			sleep(time.Minute)
+			w.volumes = w.volumes[:1]
+			w.freeLate(8*gib-120*mib, time.Minute)
+		}, ""},
+		{"a volume that is missed while it moves to the trash", func(w *world) {
+			w.claim("mallory", "old", mib, bytes(7*gib))
+			w.volumes[1].Trashed = true
+			sleep(time.Minute)
+			all := w.volumes
+			w.volumes, w.disk = all[:1], w.disk-7*gib
+			sleep(11 * time.Second)
+			w.volumes, w.disk = all, w.disk+7*gib
+		}, ""},
+		{"space that does not come back", func(w *world) {
+			w.claim("mallory", "job", mib, bytes(7*gib))
+			sleep(time.Minute)
+			w.volumes, w.disk = w.volumes[:1], w.disk-7*gib
+		}, "evict bystander, hold job"},
+		{"a pod that takes the space of a purged volume", func(w *world) {
+			w.claim("mallory", "job", mib, bytes(7*gib))
+			w.add("late", 0, "", fakePod{layer: bytes(2 * mib)})
+			sleep(time.Minute)
+			w.volumes, w.pods[1].layer.Bytes = w.volumes[:1], 7*gib
+			sleep(15 * time.Second)
+			w.pods = w.pods[:1]
+		}, "evict late, hold job"},
 		{"a descriptor of a volume in the trash", func(w *world) {
 			w.add("heir", 10, "", fakePod{passed: bytes(7 * gib)})
 			w.claim("mallory", "old", mib, bytes(7*gib))
@@ -85,6 +136,9 @@ func TestWhoFillsTheDisk(t *testing.T) {
 		}, "evict hog"},
 		{"a layer that is removed late", func(w *world) {
 			w.add("hog", 0, "", fakePod{layer: bytes(7 * gib), lingers: 10200 * time.Millisecond})
+		}, "evict hog"},
+		{"a layer that is removed slowly", func(w *world) {
+			w.add("hog", 0, "", fakePod{layer: bytes(7 * gib), lingers: 50 * time.Second})
 		}, "evict hog"},
 		{"a pod that takes what a volume has left", func(w *world) {
 			w.claim("mallory", "job", mib, bytes(7*gib))

@@ -126,8 +126,7 @@ func (w *world) Evict(p *corev1.Pod, e pod.Eviction) <-chan struct{} {
 	done := make(chan struct{})
 	time.AfterFunc(time.Duration(e.GracePeriod)*time.Second, func() {
 		if f := w.find(p); f.lingers > 0 {
-			w.disk -= f.layer.Bytes
-			time.AfterFunc(f.lingers, func() { w.disk += f.layer.Bytes })
+			w.freeLate(f.layer.Bytes, f.lingers)
 		}
 		w.pods = slices.DeleteFunc(w.pods, func(f *fakePod) bool { return f.Pod == p })
 		close(done)

@@ -96,6 +96,8 @@ type Manager struct {
 	pauses map[Signal]time.Time
 	// freeing has what the last eviction for a disk has yet to bring.
 	freeing map[Signal]freeing
+	// accounts has the last measurements of disks under the present pressure.
+	accounts map[accountKey]account
 
 	// firstUsage is the disk usage of pods when it was first measured under the present pressure.
 	firstUsage map[usageKey]int64
@@ -116,7 +118,7 @@ type usageKey struct {
 func New(cfg Config, deps Deps) *Manager {
 	m := &Manager{cfg: cfg, deps: deps, pressure: newPressure(cfg), reminders: rate.Sometimes{Interval: reminder}, stuck: map[types.UID]bool{}, pauses: map[Signal]time.Time{}}
 	m.firstUsage, m.deletedFiles, m.freeing = map[usageKey]int64{}, map[string]diskusage.Usage{}, map[Signal]freeing{}
-	m.wake = make(chan struct{}, 1)
+	m.accounts, m.wake = map[accountKey]account{}, make(chan struct{}, 1)
 	m.conditions.Store(new([]corev1.NodeConditionType))
 	return m
 }
@@ -176,6 +178,7 @@ func (m *Manager) sync(ctx context.Context) time.Duration {
 		clear(m.stuck)
 		clear(m.pauses)
 		clear(m.freeing)
+		clear(m.accounts)
 		clear(m.firstUsage)
 	}
 	for _, t := range act {

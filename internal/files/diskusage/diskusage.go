@@ -10,6 +10,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -25,6 +26,10 @@ const (
 	// blockSize is the unit of unix.Stat_t.Blocks in bytes.
 	blockSize = 512
 )
+
+// FreeTimeout is how long to wait for the space of deleted files. They stop counting before their blocks are free: ext4 frees
+// these at the end of unlink, XFS in the background, and btrfs with a later commit. An open file or a snapshot keeps them.
+const FreeTimeout = 2 * time.Minute
 
 // Usage is the disk space that files occupy, and their number.
 type Usage struct{ Bytes, Inodes int64 }
