@@ -57,6 +57,10 @@ type Manager struct {
 	// held contains the names of the volumes that were held since the start.
 	held sync.Map
 
+	// forecasts and readSpace are only used by the sweep.
+	forecasts map[directory]forecast
+	readSpace func(directory) (space, error)
+
 	// mu is held for each rename, and each change of the files next to the volumes.
 	mu     sync.Mutex
 	clones map[string]*clone
@@ -82,7 +86,7 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	cfg.KeepDeleted = cmp.Or(cfg.KeepDeleted, DefaultKeepDeleted)
 	m := &Manager{
-		cfg: cfg, wake: make(chan struct{}, 1), swept: make(chan struct{}),
+		cfg: cfg, wake: make(chan struct{}, 1), swept: make(chan struct{}), forecasts: map[directory]forecast{}, readSpace: directory.space,
 		clones: map[string]*clone{}, ticked: map[directory]time.Time{}, refusals: map[string]refusal{},
 		sizes: map[string]int64{}, kept: map[place]diskusage.Usage{}, unstamped: map[place]diskusage.Usage{}, recount: map[string]bool{}, recounted: map[string]time.Time{},
 	}

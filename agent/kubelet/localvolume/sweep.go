@@ -3,7 +3,6 @@ package localvolume
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"time"
 
@@ -110,9 +109,9 @@ func (m *Manager) sweepDirectory(ctx context.Context, dir directory, recount map
 		return spacePeriod, nil // the inventory reports it
 	}
 	// Erasing comes first, also after an error: on a full disk, it makes room for the stamps.
-	erased := dir.eraseAll(removedPrefix)
+	erased := m.eraseCondemned(ctx, dir)
 	list, next, err := m.expire(dir)
-	err = errors.Join(erased, err, m.makeRoom(dir, list), dir.eraseAll(removedPrefix))
+	err = errors.Join(erased, err, m.makeRoom(ctx, dir, list), m.eraseCondemned(ctx, dir))
 	return next, errors.Join(err, m.measureDeleted(ctx, dir, list, recount))
 }
 
@@ -170,31 +169,6 @@ func (m *Manager) keepDeleted() time.Duration {
 		return DefaultKeepDeleted
 	}
 	return m.cfg.KeepDeleted
-}
-
-// makeRoom erases the oldest volumes in the trash while the disk has less free space than Options.MinFree asks for.
-func (m *Manager) makeRoom(dir directory, list []entry) error {
-	if m.cfg.MinFree == nil {
-		return nil
-	}
-	for _, e := range list {
-		// Space that is about to be free is not worth another volume.
-		if err := dir.eraseAll(removedPrefix); err != nil {
-			return err
-		}
-		if s, err := dir.space(); err != nil || s.free >= m.cfg.MinFree(s.size) {
-			return err
-		}
-		err := m.ifTrashed(e, func() error {
-			m.cfg.Warn("TrashPurged", fmt.Sprintf("The deleted volume of PVC %s/%s was erased early, because the disk with %s has less free space than volume-trash-min-free", e.Namespace, e.Claim, dir))
-			delete(m.unstamped, e.place)
-			return e.condemn(e.Path)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // measure adds the volume's size to its stamp.

@@ -196,6 +196,41 @@ func TestMinFree(t *testing.T) {
 	}
 }
 
+// TestMinFreeWithLateSpace has a disk that frees the blocks of deleted files late, as btrfs does. One volume is enough.
+func TestMinFreeWithLateSpace(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		purged bool
+	}{{"erased early", false}, {"purged", true}} {
+		t.Run(c.name, func(t *testing.T) {
+			n := newNode(t, Options{})
+			for i := range 3 {
+				must(t, n.delete(n.create(volumeapi.Request{Name: nameOf("shop", i)}, 2<<20)))
+			}
+			n.stop()
+			n.stop = func() {}
+			if p := n.place(nameOf("shop", 0)); c.purged {
+				must(t, p.condemn(p.trashed()))
+			}
+			n.cfg.MinFree = func(int64) int64 { return 1 << 20 }
+			m := New(n.cfg)
+			defer m.Close()
+			m.readSpace = func(directory) (space, error) { return space{size: 1 << 30}, nil }
+			want := func(volumes int) {
+				t.Helper()
+				m.sweep(t.Context())
+				if list, _ := directory(n.dir).list(trashDir, ""); len(list) != volumes {
+					t.Fatalf("the trash has %d volumes, want %d", len(list), volumes)
+				}
+			}
+			want(2)
+			want(2)
+			clear(m.forecasts) // the space has not come back in time
+			want(1)
+		})
+	}
+}
+
 // TestBudget lets a tenant with a quota delete its claim again and again.
 func TestBudget(t *testing.T) {
 	n := newNode(t, Options{})

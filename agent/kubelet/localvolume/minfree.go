@@ -1,0 +1,65 @@
+package localvolume
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"skiff/internal/files/diskusage"
+)
+
+// forecast is the free space that a disk will have when the blocks of erased volumes are back. It holds until the deadline.
+type forecast struct {
+	free     int64
+	deadline time.Time
+}
+
+// makeRoom erases the oldest volumes in the trash while the disk has less free space than Options.MinFree asks for.
+func (m *Manager) makeRoom(ctx context.Context, dir directory, list []entry) error {
+	if m.cfg.MinFree == nil {
+		return nil
+	}
+	for _, e := range list {
+		// Space that is about to be free is not worth another volume.
+		if err := m.eraseCondemned(ctx, dir); err != nil {
+			return err
+		}
+		if s, err := m.spaceSoon(dir); err != nil || s.free >= m.cfg.MinFree(s.size) {
+			return err
+		}
+		err := m.ifTrashed(e, func() error {
+			m.cfg.Warn("TrashPurged", fmt.Sprintf("The deleted volume of PVC %s/%s was erased early, because the disk with %s has less free space than volume-trash-min-free", e.Namespace, e.Claim, dir))
+			delete(m.unstamped, e.place)
+			return e.condemn(e.Path)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eraseCondemned erases the volumes that are condemned. If Options.MinFree is set, it notes how much space that will bring.
+func (m *Manager) eraseCondemned(ctx context.Context, dir directory) error {
+	places, _ := dir.list("", removedPrefix) // eraseAll reports errors
+	if m.cfg.MinFree == nil || len(places) == 0 {
+		return dir.eraseAll(removedPrefix)
+	}
+	s, _ := m.spaceSoon(dir) // so does makeRoom
+	for _, p := range places {
+		usage, _ := diskusage.Of(ctx, p.removed())
+		s.free += min(usage.Bytes, s.size-s.free)
+	}
+	err := dir.eraseAll(removedPrefix)
+	m.forecasts[dir] = forecast{s.free, time.Now().Add(diskusage.FreeTimeout)}
+	return err
+}
+
+// spaceSoon returns the space of a disk, and counts that of the volumes that were just erased as free.
+func (m *Manager) spaceSoon(dir directory) (space, error) {
+	s, err := m.readSpace(dir)
+	if f := m.forecasts[dir]; time.Now().Before(f.deadline) {
+		s.free = max(s.free, f.free)
+	}
+	return s, err
+}
