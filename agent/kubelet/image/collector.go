@@ -84,15 +84,17 @@ func (c *Collector) collect(ctx context.Context) {
 	if err != nil || free >= c.cfg.Start(capacity) {
 		return
 	}
-	enough := func() bool {
+	before := free
+	// The space of a removed image may be free only later. Its size is that of the download, and so mostly less.
+	enough := func(freed uint64) bool {
 		free, _, err = c.deps.Space(ctx)
-		return err != nil || free >= c.cfg.Stop(capacity)
+		return err != nil || max(free, before+int64(freed)) >= c.cfg.Stop(capacity)
 	}
 	freed, err := c.remove(ctx, "space", nil, enough)
 	if err != nil {
 		c.manager.log.Warn("cannot remove images", "err", err)
 	}
-	if !enough() && time.Since(c.reported) > time.Hour {
+	if !enough(freed) && time.Since(c.reported) > time.Hour {
 		c.reported = time.Now()
 		c.deps.Event("FreeDiskSpaceFailed", fmt.Sprintf("Insufficient free disk space on the node's image filesystem (%d%% of %.1f GiB used). "+
 			"Failed to free sufficient space by deleting unused images (freed %d bytes). "+
@@ -120,7 +122,7 @@ func (c *Collector) markUsed() {
 
 // remove removes images, those first that have been unused for the longest time. old, if not nil, selects them by this
 // time, and enough, if not nil, ends the removal. It returns the sizes of the removed images.
-func (c *Collector) remove(ctx context.Context, reason string, old func(unused time.Duration) bool, enough func() bool) (freed uint64, err error) {
+func (c *Collector) remove(ctx context.Context, reason string, old func(unused time.Duration) bool, enough func(freed uint64) bool) (freed uint64, err error) {
 	all, err := c.manager.images.ListImages(ctx, &runtimeapi.ListImagesRequest{})
 	if err != nil {
 		return 0, err
@@ -146,7 +148,7 @@ func (c *Collector) remove(ctx context.Context, reason string, old func(unused t
 		c.manager.log.Info("removed an unused image", "image", first(img.RepoTags, img.RepoDigests, []string{img.Id}), "reason", reason)
 		delete(c.used, img.Id)
 		freed += img.Size
-		if enough != nil && enough() {
+		if enough != nil && enough(freed) {
 			break
 		}
 	}

@@ -132,6 +132,24 @@ func TestCollector(t *testing.T) {
 	})
 }
 
+// TestCollectorWithLateSpace has a disk that lacks one byte, and frees the blocks of deleted files late.
+func TestCollectorWithLateSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		c := s.collector(Collection{})
+		c.cfg.Stop = c.cfg.Start
+		c.deps.Space = func(context.Context) (int64, int64, error) { return 15<<20 - 1, 100 << 20, nil }
+		for _, name := range []string{"a", "b", "c"} {
+			s.pull(name)
+			time.Sleep(time.Hour)
+		}
+		c.collect(t.Context())
+		if got := s.images(); !slices.Equal(got, []string{"b", "c", "preloaded"}) || len(s.events) > 0 {
+			t.Errorf("images: %v, events: %v", got, s.events)
+		}
+	})
+}
+
 func TestMaximumAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)
