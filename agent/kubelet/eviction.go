@@ -14,6 +14,7 @@ import (
 	"skiff/agent/kubelet/image"
 	"skiff/agent/kubelet/localvolume"
 	"skiff/agent/kubelet/stats"
+	"skiff/internal/files/diskusage"
 )
 
 // makeEviction creates the components that free resources when they run out.
@@ -44,7 +45,7 @@ func (k *Kubelet) makeEviction() {
 type localVolumes struct{ k *Kubelet }
 
 func (l localVolumes) Measure(ctx context.Context) []localvolume.Usage {
-	return l.k.localVolumes.Measure(ctx, func(dir string) bool { return eviction.SameDisk(l.k.cfg.DataDir, dir) })
+	return l.k.localVolumes.Measure(ctx, func(dir string) bool { return diskusage.SameDisk(l.k.cfg.DataDir, dir) })
 }
 
 func (l localVolumes) Users(path string) []types.UID { return l.k.volumes.Users(path) }

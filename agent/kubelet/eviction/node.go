@@ -4,11 +4,11 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"skiff/agent/kubelet/cgroup"
 	"skiff/agent/kubelet/stats"
+	"skiff/internal/files/diskusage"
 )
 
 // Node provides what is left of the node's resources.
@@ -66,34 +66,11 @@ func (m *Machine) disks(ctx context.Context) disks {
 		return disks{} // the next call asks again
 	}
 	var d disks
-	if !SameDisk(m.Dir, images) {
-		d = disks{images: images, layers: SameDisk(images, containers)}
+	if !diskusage.SameDisk(m.Dir, images) {
+		d = disks{images: images, layers: diskusage.SameDisk(images, containers)}
 	}
 	m.found.Store(&d)
 	return d
-}
-
-// SameDisk reports whether two directories are on the same file system. The subvolumes of btrfs have numbers of their own.
-func SameDisk(a, b string) bool {
-	var one, other unix.Stat_t
-	if unix.Stat(a, &one) != nil || unix.Stat(b, &other) != nil || one.Dev == other.Dev {
-		return true
-	}
-	source := func(dir string) (found string) {
-		mounts, err := mountinfo.GetMounts(mountinfo.ParentsFilter(dir))
-		if err != nil {
-			return ""
-		}
-		longest := -1
-		for _, m := range mounts {
-			if len(m.Mountpoint) >= longest {
-				found, longest = m.Source, len(m.Mountpoint)
-			}
-		}
-		return found
-	}
-	first := source(a)
-	return len(first) > 0 && first[0] == '/' && first == source(b)
 }
 
 func (m *Machine) observe(ctx context.Context) observations {

@@ -12,6 +12,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"skiff/internal/files/diskusage"
 	"skiff/internal/kube/quantity"
 )
 
@@ -136,7 +137,7 @@ func (c Config) Reserved(signal Signal, capacity int64) int64 { return c.Hard[si
 // that no pod is evicted because of them. node is a directory on the file system with volumes and logs, images one on that
 // with the images.
 func (c Config) KeepFree(node, images string) func(size, inodes int64) (bytes, files int64) {
-	shared := sync.OnceValue(func() bool { return SameDisk(node, images) })
+	shared := sync.OnceValue(func() bool { return diskusage.SameDisk(node, images) })
 	return func(size, inodes int64) (bytes, files int64) {
 		bytes, files = c.Reserved(ImageFsAvailable, size), c.Reserved(ImageFsInodesFree, inodes)
 		if shared() {

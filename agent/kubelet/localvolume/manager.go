@@ -57,8 +57,10 @@ type Manager struct {
 	// held contains the names of the volumes that were held since the start.
 	held sync.Map
 
-	// forecasts and readSpace are only used by the sweep.
+	// forecasts, settled and readSpace are only used by the sweep. settled is when the space is free that the previous
+	// process may have released.
 	forecasts map[directory]forecast
+	settled   time.Time
 	readSpace func(directory) (space, error)
 
 	// mu is held for each rename, and each change of the files next to the volumes.
@@ -95,6 +97,7 @@ func New(cfg Config) *Manager {
 			m.dirs = append(m.dirs, d)
 		}
 	}
+	m.settled = settleTime(m.dirs)
 	return m
 }
 

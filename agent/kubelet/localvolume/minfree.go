@@ -2,7 +2,10 @@ package localvolume
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"time"
 
 	"skiff/internal/files/diskusage"
@@ -14,21 +17,34 @@ type forecast struct {
 	deadline time.Time
 }
 
+// settleTime returns when the blocks are back of any volume that was erased before now. Forecasts do not survive a restart,
+// but erasing a volume changes its directory.
+func settleTime(dirs []directory) time.Time {
+	var wait time.Duration
+	for _, dir := range dirs {
+		if info, err := os.Stat(string(dir)); err == nil {
+			wait = max(wait, diskusage.FreeTimeout-max(time.Since(info.ModTime()), 0))
+		}
+	}
+	return time.Now().Add(wait)
+}
+
 // makeRoom erases the oldest volumes in the trash while the disk has less free space than Options.MinFree asks for.
-func (m *Manager) makeRoom(ctx context.Context, dir directory, list []entry) error {
-	if m.cfg.MinFree == nil {
+func (m *Manager) makeRoom(ctx context.Context, d fileSystem, list []entry) error {
+	if m.cfg.MinFree == nil || time.Now().Before(m.settled) {
 		return nil
 	}
+	slices.SortStableFunc(list, oldestFirst)
 	for _, e := range list {
 		// Space that is about to be free is not worth another volume.
-		if err := m.eraseCondemned(ctx, dir); err != nil {
+		if err := m.eraseCondemned(ctx, d); err != nil {
 			return err
 		}
-		if s, err := m.spaceSoon(dir); err != nil || s.free >= m.cfg.MinFree(s.size) {
+		if s, err := m.spaceSoon(d); err != nil || s.free >= m.cfg.MinFree(s.size) {
 			return err
 		}
 		err := m.ifTrashed(e, func() error {
-			m.cfg.Warn("TrashPurged", fmt.Sprintf("The deleted volume of PVC %s/%s was erased early, because the disk with %s has less free space than volume-trash-min-free", e.Namespace, e.Claim, dir))
+			m.cfg.Warn("TrashPurged", fmt.Sprintf("The deleted volume of PVC %s/%s was erased early, because the disk with %s has less free space than volume-trash-min-free", e.Namespace, e.Claim, e.dir))
 			delete(m.unstamped, e.place)
 			return e.condemn(e.Path)
 		})
@@ -40,26 +56,31 @@ func (m *Manager) makeRoom(ctx context.Context, dir directory, list []entry) err
 }
 
 // eraseCondemned erases the volumes that are condemned. If Options.MinFree is set, it notes how much space that will bring.
-func (m *Manager) eraseCondemned(ctx context.Context, dir directory) error {
-	places, _ := dir.list("", removedPrefix) // eraseAll reports errors
-	if m.cfg.MinFree == nil || len(places) == 0 {
-		return dir.eraseAll(removedPrefix)
+func (m *Manager) eraseCondemned(ctx context.Context, d fileSystem) (err error) {
+	for _, dir := range d {
+		places, _ := dir.list("", removedPrefix) // eraseAll reports errors
+		if m.cfg.MinFree == nil || len(places) == 0 {
+			err = errors.Join(err, dir.eraseAll(removedPrefix))
+			continue
+		}
+		s, _ := m.spaceSoon(d) // so does makeRoom
+		for _, p := range places {
+			usage, _ := diskusage.Of(ctx, p.removed())
+			s.free += min(usage.Bytes, s.size-s.free)
+		}
+		err = errors.Join(err, dir.eraseAll(removedPrefix))
+		m.forecasts[dir] = forecast{s.free, time.Now().Add(diskusage.FreeTimeout)}
 	}
-	s, _ := m.spaceSoon(dir) // so does makeRoom
-	for _, p := range places {
-		usage, _ := diskusage.Of(ctx, p.removed())
-		s.free += min(usage.Bytes, s.size-s.free)
-	}
-	err := dir.eraseAll(removedPrefix)
-	m.forecasts[dir] = forecast{s.free, time.Now().Add(diskusage.FreeTimeout)}
 	return err
 }
 
 // spaceSoon returns the space of a disk, and counts that of the volumes that were just erased as free.
-func (m *Manager) spaceSoon(dir directory) (space, error) {
-	s, err := m.readSpace(dir)
-	if f := m.forecasts[dir]; time.Now().Before(f.deadline) {
-		s.free = max(s.free, f.free)
+func (m *Manager) spaceSoon(d fileSystem) (space, error) {
+	s, err := m.readSpace(d[0])
+	for _, dir := range d {
+		if f := m.forecasts[dir]; time.Now().Before(f.deadline) {
+			s.free = max(s.free, f.free)
+		}
 	}
 	return s, err
 }

@@ -43,9 +43,11 @@ func (d directory) trash() ([]entry, error) {
 	for i, p := range places {
 		list[i] = p.entry()
 	}
-	slices.SortStableFunc(list, func(a, b entry) int { return a.Deleted.Compare(b.Deleted) })
+	slices.SortStableFunc(list, oldestFirst)
 	return list, err
 }
+
+func oldestFirst(a, b entry) int { return a.Deleted.Compare(b.Deleted) }
 
 func (p place) entry() entry {
 	e := entry{place: p}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"skiff/internal/chans"
@@ -79,8 +80,12 @@ func (m *Manager) sweep(ctx context.Context) time.Duration {
 	m.mu.Unlock()
 	next := never
 	var errs []error
-	for _, dir := range m.dirs {
-		due, err := m.sweepDirectory(ctx, dir, recount)
+	list, missing := m.fileSystems()
+	if missing { // the inventory reports it
+		next = spacePeriod
+	}
+	for _, d := range list {
+		due, err := m.sweepFileSystem(ctx, d, recount)
 		if err != nil {
 			due = min(due, spacePeriod)
 		}
@@ -101,18 +106,44 @@ func (m *Manager) isPresent(dir directory) bool {
 	return err == nil && d.check(dir) == nil
 }
 
-func (m *Manager) sweepDirectory(ctx context.Context, dir directory, recount map[string]bool) (time.Duration, error) {
-	if !m.isPresent(dir) {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		delete(m.ticked, dir)
-		return spacePeriod, nil // the inventory reports it
+// fileSystem is the directories that share a file system, and therefore its free space.
+type fileSystem []directory
+
+// fileSystems groups the directories by file system. It leaves out those that are missing, and stops their clocks.
+func (m *Manager) fileSystems() (list []fileSystem, missing bool) {
+	for _, dir := range m.dirs {
+		if !m.isPresent(dir) {
+			m.mu.Lock()
+			delete(m.ticked, dir)
+			m.mu.Unlock()
+			missing = true
+			continue
+		}
+		shares := func(d fileSystem) bool {
+			return exists(string(d[0])) && exists(string(dir)) && diskusage.SameDisk(string(d[0]), string(dir))
+		}
+		if i := slices.IndexFunc(list, shares); i >= 0 {
+			list[i] = append(list[i], dir)
+		} else {
+			list = append(list, fileSystem{dir})
+		}
 	}
+	return list, missing
+}
+
+func (m *Manager) sweepFileSystem(ctx context.Context, d fileSystem, recount map[string]bool) (time.Duration, error) {
 	// Erasing comes first, also after an error: on a full disk, it makes room for the stamps.
-	erased := m.eraseCondemned(ctx, dir)
-	list, next, err := m.expire(dir)
-	err = errors.Join(erased, err, m.makeRoom(ctx, dir, list), m.eraseCondemned(ctx, dir))
-	return next, errors.Join(err, m.measureDeleted(ctx, dir, list, recount))
+	err := m.eraseCondemned(ctx, d)
+	next, trash := never, make([][]entry, len(d))
+	for i, dir := range d {
+		list, due, expired := m.expire(dir)
+		trash[i], next, err = list, min(next, due), errors.Join(err, expired)
+	}
+	err = errors.Join(err, m.makeRoom(ctx, d, slices.Concat(trash...)), m.eraseCondemned(ctx, d))
+	for i, dir := range d {
+		err = errors.Join(err, m.measureDeleted(ctx, dir, trash[i], recount))
+	}
+	return next, err
 }
 
 // expire stamps the new volumes in a trash, and condemns those whose time is over. It returns the others, and the

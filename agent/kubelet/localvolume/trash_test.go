@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"skiff/internal/files/diskusage"
 	"skiff/internal/protocol/volumeapi"
 )
 
@@ -188,6 +189,10 @@ func TestMinFree(t *testing.T) {
 		}
 		return 0
 	}})
+	n.stop()
+	longAgo := time.Now().Add(-day)
+	must(t, os.Chtimes(n.other, longAgo, longAgo))
+	n.start()
 	for _, number := range []int{3, 1, 2} {
 		must(t, n.delete(n.create(volumeapi.Request{Name: nameOf("shop", number)}, 1)))
 	}
@@ -196,7 +201,8 @@ func TestMinFree(t *testing.T) {
 	}
 }
 
-// TestMinFreeWithLateSpace has a disk that frees the blocks of deleted files late, as btrfs does. One volume is enough.
+// TestMinFreeWithLateSpace has two directories on a disk that frees the blocks of deleted files late, as btrfs does. The
+// oldest volume is enough.
 func TestMinFreeWithLateSpace(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -204,29 +210,56 @@ func TestMinFreeWithLateSpace(t *testing.T) {
 	}{{"erased early", false}, {"purged", true}} {
 		t.Run(c.name, func(t *testing.T) {
 			n := newNode(t, Options{})
-			for i := range 3 {
-				must(t, n.delete(n.create(volumeapi.Request{Name: nameOf("shop", i)}, 2<<20)))
+			var volumes []place
+			for i, dir := range []string{n.other, n.dir, n.other, n.dir} {
+				must(t, n.delete(n.create(volumeapi.Request{Name: nameOf("shop", i), Parent: dir}, 2<<20)))
+				volumes = append(volumes, place{directory(dir), nameOf("shop", i)})
 			}
 			n.stop()
 			n.stop = func() {}
-			if p := n.place(nameOf("shop", 0)); c.purged {
-				must(t, p.condemn(p.trashed()))
+			if c.purged {
+				must(t, volumes[0].condemn(volumes[0].trashed()))
 			}
 			n.cfg.MinFree = func(int64) int64 { return 1 << 20 }
-			m := New(n.cfg)
-			defer m.Close()
-			m.readSpace = func(directory) (space, error) { return space{size: 1 << 30}, nil }
-			want := func(volumes int) {
+			var m *Manager
+			restart := func() {
+				m = New(n.cfg)
+				t.Cleanup(m.Close)
+				m.readSpace = func(directory) (space, error) { return space{size: 1 << 30}, nil }
+			}
+			wantErased := func(count int) {
 				t.Helper()
 				m.sweep(t.Context())
-				if list, _ := directory(n.dir).list(trashDir, ""); len(list) != volumes {
-					t.Fatalf("the trash has %d volumes, want %d", len(list), volumes)
+				for i, p := range volumes {
+					if got, want := !exists(p.trashed()), i < count; got != want {
+						t.Fatalf("volume %d is erased: %t, want %t", i, got, want)
+					}
 				}
 			}
-			want(2)
-			want(2)
+			restart()
+			m.settled = time.Now()
+			wantErased(1)
+			wantErased(1)
 			clear(m.forecasts) // the space has not come back in time
-			want(1)
+			wantErased(2)
+			restart()
+			wantErased(2)
+			m.settled = time.Now()
+			wantErased(3)
+		})
+	}
+}
+
+func TestSettleTime(t *testing.T) {
+	for age, want := range map[time.Duration]time.Duration{
+		day: 0, time.Minute: diskusage.FreeTimeout - time.Minute, -day: diskusage.FreeTimeout, // the clock was set back
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			dir, changed := t.TempDir(), time.Now().Add(-age)
+			must(t, os.Chtimes(dir, changed, changed))
+			if got := time.Until(settleTime([]directory{directory(dir), directory(dir + "/missing")})); got != want {
+				t.Errorf("changed %v ago: waits for %v, want %v", age, got, want)
+			}
 		})
 	}
 }

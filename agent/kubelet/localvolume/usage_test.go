@@ -18,6 +18,8 @@ import (
 func TestMeasureWhileErasing(t *testing.T) {
 	n := newNode(t, Options{})
 	path := n.create(volumeapi.Request{Name: name, Size: 1 << 20}, 3<<20)
+	n.stop() // a sweep would finish the job
+	n.stop = func() {}
 	must(t, place{directory(n.dir), name}.condemn(path))
 	all := n.Measure(t.Context(), func(string) bool { return true })
 	if len(all) != 1 || !all[0].Trashed || all[0].Used.Bytes < 3<<20 || all[0].Namespace != "" {
