@@ -40,7 +40,7 @@ func (m *Manager) makeRoom(ctx context.Context, d fileSystem, list []entry) erro
 		if err := m.eraseCondemned(ctx, d); err != nil {
 			return err
 		}
-		if s, err := m.spaceSoon(d); err != nil || s.free >= m.cfg.MinFree(s.size) {
+		if s, err := m.spaceSoon(e.dir, d); err != nil || s.free >= m.cfg.MinFree(s.size) {
 			return err
 		}
 		err := m.ifTrashed(e, func() error {
@@ -63,7 +63,7 @@ func (m *Manager) eraseCondemned(ctx context.Context, d fileSystem) (err error) 
 			err = errors.Join(err, dir.eraseAll(removedPrefix))
 			continue
 		}
-		s, _ := m.spaceSoon(d) // so does makeRoom
+		s, _ := m.spaceSoon(dir, d) // so does makeRoom
 		for _, p := range places {
 			usage, _ := diskusage.Of(ctx, p.removed())
 			s.free += min(usage.Bytes, s.size-s.free)
@@ -74,9 +74,10 @@ func (m *Manager) eraseCondemned(ctx context.Context, d fileSystem) (err error) 
 	return err
 }
 
-// spaceSoon returns the space of a disk, and counts that of the volumes that were just erased as free.
-func (m *Manager) spaceSoon(d fileSystem) (space, error) {
-	s, err := m.readSpace(d[0])
+// spaceSoon returns the space in one directory of d, and counts that of the volumes that were just erased from d as free.
+// No other directory can answer for it: its disk may have been unmounted since d was put together.
+func (m *Manager) spaceSoon(own directory, d fileSystem) (space, error) {
+	s, err := m.readSpace(own)
 	for _, dir := range d {
 		if f := m.forecasts[dir]; time.Now().Before(f.deadline) {
 			s.free = max(s.free, f.free)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"os"
 	"slices"
 	"time"
 
@@ -80,16 +81,18 @@ func (m *Manager) sweep(ctx context.Context) time.Duration {
 	m.mu.Unlock()
 	next := never
 	var errs []error
-	list, missing := m.fileSystems()
-	if missing { // the inventory reports it
-		next = spacePeriod
-	}
-	for _, d := range list {
+	missing := len(m.dirs)
+	for _, d := range fileSystems(m.present(m.dirs)) {
+		d = m.present(d) // the previous file system may have taken minutes
+		missing -= len(d)
 		due, err := m.sweepFileSystem(ctx, d, recount)
 		if err != nil {
 			due = min(due, spacePeriod)
 		}
 		next, errs = min(next, due), append(errs, err)
+	}
+	if missing > 0 { // the inventory reports it
+		next = min(next, spacePeriod)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -106,21 +109,32 @@ func (m *Manager) isPresent(dir directory) bool {
 	return err == nil && d.check(dir) == nil
 }
 
+// present returns the directories whose disks are mounted, and stops the clocks of the others.
+func (m *Manager) present(dirs []directory) (list []directory) {
+	for _, dir := range dirs {
+		if m.isPresent(dir) {
+			list = append(list, dir)
+			continue
+		}
+		m.mu.Lock()
+		delete(m.ticked, dir)
+		m.mu.Unlock()
+	}
+	return list
+}
+
 // fileSystem is the directories that share a file system, and therefore its free space.
 type fileSystem []directory
 
-// fileSystems groups the directories by file system. It leaves out those that are missing, and stops their clocks.
-func (m *Manager) fileSystems() (list []fileSystem, missing bool) {
-	for _, dir := range m.dirs {
-		if !m.isPresent(dir) {
-			m.mu.Lock()
-			delete(m.ticked, dir)
-			m.mu.Unlock()
-			missing = true
-			continue
-		}
+// fileSystems groups directories by file system. One that cannot be read shares none.
+func fileSystems(dirs []directory) (list []fileSystem) {
+	readable := func(dir directory) bool {
+		_, err := os.Stat(string(dir))
+		return err == nil
+	}
+	for _, dir := range dirs {
 		shares := func(d fileSystem) bool {
-			return exists(string(d[0])) && exists(string(dir)) && diskusage.SameDisk(string(d[0]), string(dir))
+			return readable(d[0]) && readable(dir) && diskusage.SameDisk(string(d[0]), string(dir))
 		}
 		if i := slices.IndexFunc(list, shares); i >= 0 {
 			list[i] = append(list[i], dir)
@@ -128,7 +142,7 @@ func (m *Manager) fileSystems() (list []fileSystem, missing bool) {
 			list = append(list, fileSystem{dir})
 		}
 	}
-	return list, missing
+	return list
 }
 
 func (m *Manager) sweepFileSystem(ctx context.Context, d fileSystem, recount map[string]bool) (time.Duration, error) {

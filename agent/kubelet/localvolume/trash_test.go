@@ -250,6 +250,41 @@ func TestMinFreeWithLateSpace(t *testing.T) {
 	}
 }
 
+// TestMinFreeAsksOwnDisk has two directories that turn out to be on different disks, as after an unmount during a sweep.
+func TestMinFreeAsksOwnDisk(t *testing.T) {
+	n := newNode(t, Options{})
+	onFull, onEmpty := n.place(nameOf("shop", 0)), place{directory(n.other), nameOf("shop", 1)}
+	for _, p := range []place{onFull, onEmpty} {
+		must(t, n.delete(n.create(volumeapi.Request{Name: p.name, Parent: string(p.dir)}, 1)))
+	}
+	n.stop()
+	n.stop = func() {}
+	n.cfg.MinFree = func(size int64) int64 { return size / 2 }
+	m := New(n.cfg)
+	t.Cleanup(m.Close)
+	m.settled = time.Now()
+	m.readSpace = func(dir directory) (space, error) {
+		if dir == onFull.dir {
+			return space{size: 1 << 30}, nil
+		}
+		return space{size: 1 << 30, free: 1 << 30}, nil
+	}
+	m.sweep(t.Context())
+	if exists(onFull.trashed()) || !exists(onEmpty.trashed()) {
+		t.Errorf("kept on the full disk: %t, on the empty one: %t", exists(onFull.trashed()), exists(onEmpty.trashed()))
+	}
+}
+
+func TestFileSystems(t *testing.T) {
+	root := directory(t.TempDir())
+	loop, absent, sibling := directory(root.join("loop")), directory(root.join("absent")), directory(t.TempDir())
+	must(t, os.Symlink("loop", string(loop)))
+	got := fileSystems([]directory{loop, root, "/proc", absent, sibling})
+	if want := []fileSystem{{loop}, {root, sibling}, {"/proc"}, {absent}}; !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestSettleTime(t *testing.T) {
 	for age, want := range map[time.Duration]time.Duration{
 		day: 0, time.Minute: diskusage.FreeTimeout - time.Minute, -day: diskusage.FreeTimeout, // the clock was set back
