@@ -79,6 +79,8 @@ type Manager struct {
 	kept map[place]diskusage.Usage
 	// unstamped has the usage of volumes in the trash whose stamps could not be written.
 	unstamped map[place]diskusage.Usage
+	// postponed has the reading of the trash's clock at each volume's last Postpone, which a full disk keeps out of its stamp.
+	postponed map[place]time.Duration
 	// recount are the namespaces whose deleted volumes the next sweep measures, and recounted has when that was requested.
 	recount   map[string]bool
 	recounted map[string]time.Time
@@ -89,7 +91,7 @@ func New(cfg Config) *Manager {
 	cfg.KeepDeleted = cmp.Or(cfg.KeepDeleted, DefaultKeepDeleted)
 	m := &Manager{
 		cfg: cfg, wake: make(chan struct{}, 1), swept: make(chan struct{}), forecasts: map[directory]forecast{}, readSpace: directory.space,
-		clones: map[string]*clone{}, ticked: map[directory]time.Time{}, refusals: map[string]refusal{},
+		clones: map[string]*clone{}, ticked: map[directory]time.Time{}, refusals: map[string]refusal{}, postponed: map[place]time.Duration{},
 		sizes: map[string]int64{}, kept: map[place]diskusage.Usage{}, unstamped: map[place]diskusage.Usage{}, recount: map[string]bool{}, recounted: map[string]time.Time{},
 	}
 	for _, dir := range slices.Concat([]string{filepath.Join(cfg.DataDir, mainDir)}, cfg.OtherDirs, []string{volumeapi.K3sDir}) {

@@ -44,8 +44,11 @@ func (m *Manager) makeRoom(ctx context.Context, d fileSystem, list []entry) erro
 			return err
 		}
 		err := m.ifTrashed(e, func() error {
+			if _, asked := m.postponed[e.place]; asked || e.Postponed {
+				return nil
+			}
 			m.cfg.Warn("TrashPurged", fmt.Sprintf("The deleted volume of PVC %s/%s was erased early, because the disk with %s has less free space than volume-trash-min-free", e.Namespace, e.Claim, e.dir))
-			delete(m.unstamped, e.place)
+			m.forgetStamp(e.place)
 			return e.condemn(e.Path)
 		})
 		if err != nil {

@@ -24,6 +24,8 @@ type stamp struct {
 	volumeapi.Volume
 	// Clock is the reading of the trash's clock when the volume came, or its expiry was postponed.
 	Clock time.Duration `json:"clock"`
+	// Postponed is set once the cluster has asked to keep the volume. It is then never erased early.
+	Postponed bool `json:"postponed,omitempty"`
 	// Inodes is the number of its files, 0 until they have been counted.
 	Inodes int64 `json:"inodes,omitempty"`
 }

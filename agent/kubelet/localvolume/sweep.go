@@ -183,11 +183,15 @@ func (m *Manager) expire(dir directory) (kept []entry, next time.Duration, err e
 		if !e.stamped {
 			err = errors.Join(err, m.stamp(&e, clock))
 		}
+		if at, ok := m.postponed[e.place]; ok {
+			e.Clock, e.Postponed = max(e.Clock, at), true
+		}
 		if left := e.left(m.keepDeleted(), clock); left > 0 {
 			kept, next = append(kept, e), min(next, left)
 			continue
 		}
 		m.cfg.Log.Info("erasing a volume that has expired in the trash", "path", e.Path, "deleted", e.Deleted)
+		m.forgetStamp(e.place)
 		err = errors.Join(err, e.condemn(e.Path))
 	}
 	return kept, next, err

@@ -95,19 +95,30 @@ func (m *Manager) takeOutOfTrash(p place) error {
 	if exists(p.live()) {
 		return nil
 	}
-	delete(m.unstamped, p)
+	m.forgetStamp(p)
 	m.cfg.Log.Info("taking a volume out of the trash", "path", p.live())
 	return errors.Join(move(p.trashed(), p.live()), atomicfile.Remove(p.stampFile()))
 }
 
-// Postpone lets the time of a volume in the trash begin again, unless it has just begun. It succeeds if the volume is not there.
+// forgetStamp is called for a volume that leaves the trash. The caller holds m.mu.
+func (m *Manager) forgetStamp(p place) {
+	delete(m.unstamped, p)
+	delete(m.postponed, p)
+}
+
+// Postpone lets the time of a volume in the trash begin again, and exempts it from Options.MinFree. It succeeds if the
+// volume is not there.
 func (m *Manager) Postpone(_ context.Context, t volumeapi.Target) error {
 	err := m.change(t.Path, func(p place) error {
-		e, clock := p.entry(), m.clock(p.dir)
-		if !e.stamped || !exists(p.trashed()) || clock-e.Clock < min(clockPeriod, m.keepDeleted()/2) {
+		if !exists(p.trashed()) {
 			return nil
 		}
-		e.Clock = clock
+		e, clock := p.entry(), m.clock(p.dir)
+		m.postponed[p] = clock
+		if !e.stamped || e.Postponed && clock-e.Clock < min(clockPeriod, m.keepDeleted()/2) { // the leader asks every minute
+			return nil
+		}
+		e.Clock, e.Postponed = clock, true
 		return e.save()
 	})
 	if errors.Is(err, errNoVolume) {
@@ -125,7 +136,7 @@ func (m *Manager) Purge(ctx context.Context, t volumeapi.Target) error {
 		}
 		m.cfg.Log.Info("purging a volume from the trash", "path", p.trashed())
 		clear(m.refusals)
-		delete(m.unstamped, p)
+		m.forgetStamp(p)
 		return p.condemn(p.trashed())
 	})
 	if err != nil && !errors.Is(err, errNoVolume) {

@@ -1,10 +1,12 @@
 package localvolume
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -198,6 +200,49 @@ func TestMinFree(t *testing.T) {
 	}
 	if left := n.inventory().Volumes; len(left) != 1 || filepath.Base(left[0].Path) != nameOf("shop", 2) || !slices.Contains(n.events, "TrashPurged") {
 		t.Errorf("left: %+v, events: %q", left, n.events)
+	}
+}
+
+// TestPostponed checks that a volume that the cluster has asked for gets its whole time, however full the disk is.
+func TestPostponed(t *testing.T) {
+	postpone := func(n *node, p place) { must(n.t, n.Postpone(n.t.Context(), volumeapi.Target{Path: p.trashed()})) }
+	for what, test := range map[string]struct {
+		do   func(*node, place)
+		kept bool
+	}{
+		"just deleted":   {postpone, true},
+		"restarted":      {func(n *node, p place) { postpone(n, p); n.stop(); n.start() }, true},
+		"no stamp":       {func(n *node, p place) { must(n.t, os.Remove(p.stampFile())); postpone(n, p) }, true},
+		"outdated stamp": {func(n *node, p place) { pass(6 * time.Hour); e := p.entry(); postpone(n, p); must(n.t, e.save()) }, true},
+		"deleted again": {func(n *node, p place) {
+			postpone(n, p)
+			_, err := n.Undelete(n.t.Context(), volumeapi.Undeletion{Target: volumeapi.Target{Path: p.trashed()}})
+			must(n.t, err)
+			must(n.t, n.delete(p.live()))
+		}, false},
+	} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var minFree atomic.Int64
+				n := newNode(t, Options{KeepDeleted: 7 * time.Hour, MinFree: func(int64) int64 { return minFree.Load() }})
+				wanted, newer := n.place(nameOf("shop", 0)), n.place(nameOf("shop", 1))
+				for _, p := range []place{wanted, newer} {
+					pass(time.Second)
+					must(t, n.delete(n.create(volumeapi.Request{Name: p.name}, 1)))
+				}
+				test.do(n, wanted)
+				minFree.Store(math.MaxInt64)
+				if pass(diskusage.FreeTimeout + spacePeriod); exists(newer.trashed()) {
+					t.Error("the other volume was not erased early")
+				}
+				if pass(6 * time.Hour); exists(wanted.trashed()) != test.kept {
+					t.Errorf("kept: %t, want %t", !test.kept, test.kept)
+				}
+				if pass(time.Hour); wanted.exists() {
+					t.Error("it does not expire")
+				}
+			})
+		})
 	}
 }
 

@@ -51,7 +51,7 @@ func (c Client) Retire(ctx context.Context, node string, v Held) error {
 	return c.call(ctx, node, "retire", v, &struct{}{})
 }
 
-// Postpone lets the time of a volume in the trash begin again.
+// Postpone lets the time of a volume in the trash begin again, and keeps it from being erased early.
 func (c Client) Postpone(ctx context.Context, node, path string) error {
 	return c.call(ctx, node, "postpone", volumeapi.Target{Path: path}, &struct{}{})
 }
