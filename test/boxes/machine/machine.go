@@ -29,8 +29,9 @@ const (
 	// APIPort and NodePort can be reached from outside, at Machine.Ports.
 	APIPort, NodePort = 6443, 30080
 	shellPort         = 23
-	// Patience is the timeout of each step.
-	Patience = 10 * time.Minute
+	// Patience is the timeout of each step. It is only meant to end a hang: emulated on a core of 2 GHz, a backup can take
+	// over ten minutes.
+	Patience = 30 * time.Minute
 )
 
 // Model describes a machine.
