@@ -21,8 +21,14 @@ import (
 	"skiff/server/volumeadmin"
 )
 
-// An order is looked at every followPeriod. The API server may be away for followPatience, as during an election.
-const followPeriod, followPatience = 200 * time.Millisecond, time.Minute
+// followPatience is how long the API server may be away, as during an election.
+const followPatience = time.Minute
+
+// followPeriod returns the time between two polls of an order. It grows, because on a small box the requests take CPU
+// time from the job.
+func followPeriod(elapsed time.Duration) time.Duration {
+	return min(max(elapsed/50, 200*time.Millisecond), 2*time.Second)
+}
 
 // follow shows the progress of orders until they have ended.
 func (d *dataClient) follow(tickets []volumeadmin.Ticket) (err error) {
@@ -40,7 +46,8 @@ func (d *dataClient) follow(tickets []volumeadmin.Ticket) (err error) {
 func (d *dataClient) await(t volumeadmin.Ticket) (string, error) {
 	line := progressLine{w: d.App.ErrWriter, terminal: isTerminal(os.Stderr), shown: time.Now()}
 	defer line.show("")
-	for answered := time.Now(); chans.Sleep(d.Context.Context, followPeriod); {
+	began := time.Now()
+	for answered := began; chans.Sleep(d.Context.Context, followPeriod(time.Since(began))); {
 		pv, err := d.client.CoreV1().PersistentVolumes().Get(d.Context.Context, t.Volume, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) || err != nil && time.Since(answered) > followPatience {
 			return "", err
