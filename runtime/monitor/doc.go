@@ -17,6 +17,7 @@
 //
 // The monitor records what happens in the file "state" of the process's directory. It sends a byte
 // to its client when that has changed, and one when a client connects to "monitor.sock", together
-// with the terminal if it keeps one, and else with Command.KeepStdin. A request is a byte as well. The monitor exits after the
-// process, but not while no client is connected and output is unread. After SIGTERM, it discards such output.
+// with the terminal if it keeps one, and else with Command.KeepStdin. A request is a byte as well,
+// and is carried out even if the client exits at once. The monitor exits after the process, but not
+// while no client is connected and output is unread. After SIGTERM, it discards such output.
 package monitor

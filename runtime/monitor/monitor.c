@@ -144,7 +144,8 @@ static void reap(void)
 	}
 }
 
-static void handle_request(void)
+/* handle_request returns 0 if there are no more requests. */
+static int handle_request(void)
 {
 	char request;
 	one_file control = { 0 };
@@ -153,10 +154,18 @@ static void handle_request(void)
 		.msg_control = &control, .msg_controllen = sizeof control,
 	};
 	int child = state->phase == STARTING ? state->runtime_pid : state->pid;
+	ssize_t n = recvmsg(state->client, &message, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
 
-	if (recvmsg(state->client, &message, MSG_CMSG_CLOEXEC) <= 0) {
+	if (n < 0 && errno == EAGAIN)
+		return 0;
+	/* A client that exits with unread notifications resets the connection. Its last requests follow the error. */
+	if (n < 0 && errno == ECONNRESET)
+		return 1;
+	if (n <= 0) {
 		replace(&state->client, -1);
-	} else if (request == ABORT && state->phase < EXITED && child > 0) {
+		return 0;
+	}
+	if (request == ABORT && state->phase < EXITED && child > 0) {
 		kill(child, SIGKILL);
 	} else if (request == CLOSE_STDIN) {
 		dup3(dev_null, KEPT_STDIN, O_CLOEXEC);
@@ -166,6 +175,7 @@ static void handle_request(void)
 		memcpy(&console, CMSG_DATA(&control.header), sizeof console);
 		replace(&state->console, console);
 	}
+	return 1;
 }
 
 static void accept_client(void)
@@ -214,9 +224,10 @@ static void serve(void)
 		struct signalfd_siginfo signal;
 
 		poll(files, sizeof files / sizeof *files, abandoned && state->client < 0 ? 10 : -1);
-		if (files[0].revents)
-			handle_request();
-		else if (files[1].revents)
+		/* Even if poll has seen none: the client may have sent its last ones just before the next one connected. */
+		while (handle_request())
+			;
+		if (files[1].revents)
 			accept_client();
 		if (files[2].revents && read(signals, &signal, sizeof signal) > 0 && signal.ssi_signo == SIGTERM)
 			abandoned = 1; /* for SIGCHLD, reap looks at the children in any case */

@@ -104,6 +104,21 @@ func (f *fixture) wantExit(code int) {
 	}
 }
 
+// awaitNotification waits for a notification from the monitor, and leaves it unread.
+func (f *fixture) awaitNotification() {
+	f.t.Helper()
+	raw, err := f.conn.SyscallConn()
+	if err == nil {
+		err = raw.Read(func(fd uintptr) bool {
+			n, _, _ := unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK)
+			return n > 0
+		})
+	}
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
 // line reads a line of output, without reading ahead.
 func (f *fixture) line() string {
 	var line []byte
@@ -150,6 +165,15 @@ func kill(t *testing.T, all map[string]*pidfd, names string) {
 		}
 		all[name].wait()
 	}
+}
+
+// suspend stops a process until resume is called.
+func suspend(t *testing.T, p *pidfd) (resume func()) {
+	t.Helper()
+	if err := p.signal(unix.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	return func() { _ = p.signal(unix.SIGCONT) }
 }
 
 // A process and its exit code survive the kill of either monitor, whenever skiff restarts.
@@ -199,8 +223,9 @@ func TestMonitorsKilledDuringStart(t *testing.T) {
 				runtime.wait()
 				return
 			}
-			fmt.Fprint(f.in, "go\n3\n")
+			fmt.Fprintln(f.in, "go")
 			f.started()
+			fmt.Fprintln(f.in, 3) // not earlier, or the shell might reap the process
 			f.wantExit(3)
 		})
 	}
@@ -293,13 +318,42 @@ func TestKeptFiles(t *testing.T) {
 	f.started()
 	fmt.Fprint(peer, "x")
 	if n, err := console.Read(make([]byte, 1)); n != 1 {
-		t.Errorf("the console after a restart: %v", err)
+		t.Fatalf("the console after a restart: %v", err)
 	}
 	if err := f.Signal(0); err != nil {
 		t.Errorf("the input has ended with skiff's copy: %v", err)
 	}
 	f.CloseStdin()
 	f.wantExit(0)
+}
+
+// Skiff may exit before the monitor has read its requests, and with notifications that it has not read itself.
+func TestRequestsBeforeRestart(t *testing.T) {
+	f := start(t, "/bin/sh", "-c", detach)
+	all := monitors(t, f.started())
+	kill(t, all, "active") // the standby then sends a notification
+	console, peer, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer console.Close()
+	defer peer.Close()
+
+	f.awaitNotification()
+	resume := suspend(t, all["standby"])
+	f.CloseStdin()
+	if err := f.KeepConsole(console); err != nil {
+		t.Fatal(err)
+	}
+	f.Close()
+	resume()
+
+	kept := f.reopen(false)
+	defer kept.Close()
+	fmt.Fprint(peer, "x")
+	if n, err := kept.Read(make([]byte, 1)); n != 1 {
+		t.Errorf("the console after a restart: %v", err)
+	}
 }
 
 // TestShutdownOfTheBox has nobody read the output of a process that says much while it stops.
