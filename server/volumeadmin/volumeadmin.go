@@ -181,8 +181,11 @@ func (s *Server) delete(ctx context.Context, v *found, _ Order) (any, error) {
 }
 
 func (s *Server) purge(ctx context.Context, v *found, _ Order) (any, error) {
-	if v.Deleted.IsZero() || v.object != nil && !volumeapi.IsReclaimed(v.object) {
+	if v.Deleted.IsZero() {
 		return nil, refuse("volume %s is not in the trash; nothing was erased", v.Name)
+	}
+	if v.object != nil && !volumeapi.IsReclaimed(v.object) {
+		return nil, refuse("the cluster has the PersistentVolume %s again, which needs the data in the trash; nothing was erased", v.Name)
 	}
 	return nil, s.Nodes.Purge(ctx, v.node.Name, v.Path)
 }

@@ -189,7 +189,7 @@ func TestRefusals(t *testing.T) {
 	}{
 		"unknown volume":            {order: "purge", want: "has no volume pv"},
 		"purge an orphan":           {order: "purge", stored: live, want: "not in the trash"},
-		"purge a restored volume":   {order: "purge", stored: trashed, objects: []runtime.Object{bound}, want: "not in the trash"},
+		"purge a restored volume":   {order: "purge", stored: trashed, objects: []runtime.Object{bound}, want: "needs the data in the trash"},
 		"delete a bound volume":     {order: "delete", stored: live, objects: []runtime.Object{bound}, want: "not orphaned"},
 		"delete a reused directory": {order: "delete", stored: live, objects: []runtime.Object{byHand}, want: "by-hand uses the directory"},
 		"take a reused directory":   {order: "undelete", stored: live, objects: []runtime.Object{byHand}, want: "by-hand uses the directory"},
