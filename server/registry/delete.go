@@ -71,7 +71,7 @@ func (s *Store) removeOnce(ctx context.Context, key string, item store.Item, h H
 	}
 	dryRun := len(opts.DryRun) > 0
 	if what == mark {
-		w, err := s.replace(ctx, key, item, obj, old, Hooks{}, dryRun)
+		w, err := s.replace(ctx, key, item, obj, old, Hooks{}, UpdateOptions{DryRun: dryRun})
 		return w, err
 	}
 	if !dryRun {

@@ -444,3 +444,40 @@ func TestCollectionDeleteSurvivesChanges(t *testing.T) {
 		t.Fatalf("%d objects left: %v", len(list.Items), err)
 	}
 }
+
+// patienceLog is a store that records whether each transaction is patient.
+type patienceLog struct {
+	store.Store
+	patient []bool
+}
+
+func (r *patienceLog) Txn(ctx context.Context, ops ...store.Op) ([]int64, error) {
+	r.patient = append(r.patient, ops[0].Patient)
+	return r.Store.Txn(ctx, ops...)
+}
+
+func TestUpdateWaitsOnce(t *testing.T) {
+	res := services()
+	res.Volatile = func(_, old registry.Object) bool { return old != nil }
+	res.Patient = func(registry.Object) bool { return true }
+	st := &patienceLog{Store: storetest.NewMemory(t)}
+	s, rival := newStore(t, st, res), newStore(t, st.Store, res)
+	if _, err := rival.Create(t.Context(), service("a"), registry.Hooks{}, false); err != nil {
+		t.Fatal(err)
+	}
+	label := func(obj registry.Object) error {
+		obj.SetLabels(map[string]string{"after": obj.GetResourceVersion()})
+		return nil
+	}
+	_, err := s.Modify(t.Context(), "default", "a", nil, func(obj registry.Object) error {
+		if len(st.patient) < 2 {
+			if _, err := rival.Modify(t.Context(), "default", "a", nil, label); err != nil {
+				return err
+			}
+		}
+		return label(obj)
+	})
+	if want := []bool{true, false, false}; err != nil || !slices.Equal(st.patient, want) {
+		t.Errorf("the attempts were patient: %v, want %v; error %v", st.patient, want, err)
+	}
+}

@@ -37,6 +37,9 @@ type UpdateOptions struct {
 	// got from the Codec when it was read. Objects without a Codec get none then, so it is not
 	// called for them.
 	SkipDefaults func(obj, old Object) bool
+
+	// retry is true after the first attempt.
+	retry bool
 }
 
 // Update updates an object, or creates it if that is allowed.
@@ -47,6 +50,7 @@ func (s *Store) Update(ctx context.Context, namespace, name string, change Chang
 		return WriteResult{}, s.apiError(err, name)
 	}
 	for attempt := 1; ; attempt++ {
+		opts.retry = attempt > 1
 		w, err := s.updateOnce(ctx, key, name, item, change, h, opts)
 		var conflict *store.ConflictError
 		switch {
@@ -102,7 +106,7 @@ func (s *Store) updateOnce(ctx context.Context, key, name string, item store.Ite
 	if s.deletionDone(obj, old) {
 		return s.removeOnUpdate(ctx, key, item.Revision, obj, old, opts.DryRun)
 	}
-	return s.replace(ctx, key, item, obj, old, h, opts.DryRun)
+	return s.replace(ctx, key, item, obj, old, h, opts)
 }
 
 // prepareUpdate performs the steps from mutating admission to validation.
@@ -212,7 +216,7 @@ func (s *Store) removeOnUpdate(ctx context.Context, key string, revision int64, 
 
 // replace writes obj over the item that old was decoded from. It skips the write if nothing
 // changed.
-func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, old Object, h Hooks, dryRun bool) (WriteResult, error) {
+func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, old Object, h Hooks, opts UpdateOptions) (WriteResult, error) {
 	value, err := s.encode(ctx, obj, item.Value, h)
 	if err != nil {
 		return WriteResult{}, err
@@ -225,11 +229,12 @@ func (s *Store) replace(ctx context.Context, key string, item store.Item, obj, o
 		return WriteResult{}, err
 	}
 	defer done()
-	if dryRun {
+	if opts.DryRun {
 		return s.writeResult(obj, nil, item.Revision), nil
 	}
 	op := store.Op{Key: key, Value: value, Expect: item.Revision, Volatile: s.volatile(obj, old)}
-	op.Patient = op.Volatile && s.res.Patient != nil && s.res.Patient(obj)
+	// A request waits only once. Of many for the same object, only one would succeed after each wait.
+	op.Patient = op.Volatile && !opts.retry && s.res.Patient != nil && s.res.Patient(obj)
 	revision, err := s.commitThrough(ctx, h, op, obj, old)
 	if err != nil {
 		return WriteResult{}, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,6 +45,29 @@ func TestPatience(t *testing.T) {
 		renewals.Wait()
 		if n, err := c.open["p"].Count(c.t.Context(), "leases/"); n != 9 || err != nil {
 			c.t.Errorf("%d renewals were committed, %v", n, err)
+		}
+	})
+}
+
+// TestCrowdDoesNotWait checks that a flood of renewals cannot keep the seats of the API server by waiting.
+func TestCrowdDoesNotWait(t *testing.T) {
+	withTrio(t, func(c *servers) {
+		const cycle, maxWaiting = 3 * time.Second, 32
+		for _, crowd := range []int{maxWaiting, 100, 700} {
+			time.Sleep(2*cycle - store.Patience - time.Duration(time.Now().UnixNano())%cycle)
+			var renewals sync.WaitGroup
+			var waited atomic.Int32
+			for i := range crowd {
+				renewals.Go(func() {
+					if renew(c.t, c.open["q"], fmt.Sprint("leases/", i)) > store.Patience/2 {
+						waited.Add(1)
+					}
+				})
+			}
+			renewals.Wait()
+			if n := waited.Load(); n >= maxWaiting {
+				c.t.Errorf("%d of %d renewals waited", n, crowd)
+			}
 		}
 	})
 }

@@ -28,6 +28,9 @@ const (
 	maxTxns       = 512
 	maxEntryBytes = 1 << 20
 	queueLength   = 1024
+	// maxWaiting is how many patient proposals are worth a sync of their own. Each keeps a seat of the API server while
+	// it waits, so they must stay fewer than the 49 seats of the smallest priority level that tenants reach by default.
+	maxWaiting = 32
 )
 
 // The states of a proposal.
@@ -56,12 +59,14 @@ type proposal struct {
 
 type proposalQueue struct {
 	proposals, patient chan *proposal
-	closed             chan struct{}
+	// grown signals that the queue of patient proposals has another one.
+	grown  chan struct{}
+	closed chan struct{}
 }
 
 func (p *proposalQueue) init() {
 	p.proposals, p.patient = make(chan *proposal, queueLength), make(chan *proposal, queueLength)
-	p.closed = make(chan struct{})
+	p.grown, p.closed = make(chan struct{}, 1), make(chan struct{})
 }
 
 // close fails the proposals that are still queued.
@@ -132,6 +137,9 @@ func (s *Store) enqueue(ctx context.Context, p *proposal) fsm.Result {
 	}
 	select {
 	case queue <- p:
+		if queue == s.queue.patient {
+			chans.Notify(s.queue.grown)
+		}
 	case <-ctx.Done():
 		return fsm.Result{Err: ctx.Err()}
 	case <-s.queue.closed:
@@ -187,13 +195,20 @@ func (s *Store) startProposers(ctx context.Context) {
 		// Yielding lets these share an entry, instead of the first one getting its own.
 		s.done.Go(func() { s.propose(ctx, s.queue.proposals, runtime.Gosched) })
 	}
-	s.done.Go(func() {
-		s.propose(ctx, s.queue.patient, func() {
-			if len(s.queue.patient) < maxTxns {
-				chans.Sleep(ctx, untilRenewals(time.Now()))
-			}
-		})
-	})
+	s.done.Go(func() { s.propose(ctx, s.queue.patient, func() { s.queue.gatherPatient(ctx) }) })
+}
+
+// gatherPatient waits for the next moment for renewals, or until maxWaiting proposals wait with the caller's own.
+func (p *proposalQueue) gatherPatient(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, untilRenewals(time.Now()))
+	defer cancel()
+	for 1+len(p.patient) < maxWaiting {
+		select {
+		case <-p.grown:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // untilRenewals returns how long patient proposals wait, at most store.Patience. All servers choose the same moments, if
