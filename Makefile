@@ -184,6 +184,7 @@ test-migrate: root build ## move boxes from a stand-in for k3s and back, with po
 
 .PHONY: test-ecosystem
 test-ecosystem: build ## build and run real operators and tools: all in docs/reference/compatibility.md, or SOFTWARE='helm operator'; needs root
+	@scripts/deps --tests
 	SKIFF_ECOSYSTEM='$(or $(SOFTWARE),all)' go test ./test/ecosystem -count=1 -v -parallel 2 -timeout 3h
 
 .PHONY: test-laptop
