@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	resourcev1 "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/yaml"
@@ -130,6 +131,10 @@ func parse(t *testing.T, known map[string]kind, file, doc string) manifest {
 	}
 	if meta, ok := obj.(metav1.Object); ok && k.Namespaced {
 		meta.SetNamespace(metav1.NamespaceDefault) // this namespace exists
+	}
+	if rule, ok := obj.(*resourcev1.DeviceTaintRule); ok {
+		// Each server would take this from its clock, and count a generation whenever the second has changed.
+		rule.Spec.Taint.TimeAdded = new(metav1.Unix(1e9, 0))
 	}
 	return manifest{k, obj, file}
 }
