@@ -200,7 +200,7 @@ test-gateway: build ## run the conformance suite of Gateway API, or only TEST=HT
 fuzz: ## run each fuzz test for a minute
 	@grep -rl '^func Fuzz' --include='*_test.go' . | while read -r f; do \
 		for target in $$(sed -n 's/^func \(Fuzz[A-Za-z]*\).*/\1/p' $$f); do \
-			echo "== $$target"; go test ./$$(dirname $$f) -vet=off -run XXX -fuzz "^$$target\$$" -fuzztime 1m || exit 1; \
+			echo "== $$target"; scripts/fuzz $$(dirname $$f) $$target 1m || exit 1; \
 		done; \
 	done
 
