@@ -12,8 +12,8 @@ import (
 )
 
 // needsDriver matches the specs for which csiproxy cannot stand in for csi-hostpath. Despite their name, most specs for the
-// mock driver run csi-hostpath too.
-var needsDriver = regexp.MustCompile(`\[Driver: csi-hostpath\]|CSI Mock`)
+// mock driver run csi-hostpath too, as do those for volume metrics.
+var needsDriver = regexp.MustCompile(`\[Driver: csi-hostpath\]|CSI Mock|Volume metrics`)
 
 // choosePart sets the flags for a part of the recorded specs, and returns those that have to pass. The others become
 // skipped subtests.
