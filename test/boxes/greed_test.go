@@ -15,7 +15,8 @@ import (
 	"skiff/test/boxes/machine"
 )
 
-const takesMemory = `awk 'BEGIN { s = sprintf("%1000000s", ""); for (;;) { a[n++] = s n; system("usleep 200000") } }'`
+// takesMemory grows by 2 MB a second, so that Skiff can evict it before the kernel kills it, also on a busy machine.
+const takesMemory = `awk 'BEGIN { s = sprintf("%1000000s", ""); for (;;) { a[n++] = s n; system("usleep 500000") } }'`
 
 // TestGreed runs pods without limits that take all of something.
 func TestGreed(t *testing.T) {
