@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -354,6 +355,12 @@ func TestRequestsBeforeRestart(t *testing.T) {
 	if n, err := kept.Read(make([]byte, 1)); n != 1 {
 		t.Errorf("the console after a restart: %v", err)
 	}
+
+	// The process ends with its input, unless the monitor still keeps that open.
+	f.in.Close()
+	defer time.AfterFunc(10*time.Second, f.Abort).Stop()
+	f.wantExit(0)
+	all["standby"].wait()
 }
 
 // TestShutdownOfTheBox has nobody read the output of a process that says much while it stops.
