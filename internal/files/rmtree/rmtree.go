@@ -21,12 +21,18 @@ const (
 	maxDepth = 32
 	// batch is how many names are read from a directory at a time.
 	batch = 1024
+	// blockSize is the unit of unix.Stat_t.Blocks in bytes.
+	blockSize = 512
 )
 
 // Remove removes path and everything below it. It succeeds if path does not exist. It never follows
 // symbolic links, and does not delete what is mounted below path. If path itself is a mount point, it
 // removes the contents, and returns EBUSY.
-func Remove(path string) error {
+func Remove(path string) error { return RemoveCounting(path, nil) }
+
+// RemoveCounting is like Remove. Unless freed is nil, it adds the disk space in bytes of what it removes below path,
+// however deep that is. A file counts with its last hard link.
+func RemoveCounting(path string, freed *int64) error {
 	err := os.Remove(path)
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -39,7 +45,7 @@ func Remove(path string) error {
 		return openErr
 	}
 	defer top.Close()
-	if err := (&remover{top}).empty(top, 0); err != nil {
+	if err := (&remover{top, freed}).empty(top, 0); err != nil {
 		return err
 	}
 	return os.Remove(path)
@@ -48,6 +54,8 @@ func Remove(path string) error {
 type remover struct {
 	// top is the directory to which deep directories are moved.
 	top *os.File
+	// freed may be nil.
+	freed *int64
 }
 
 // empty removes everything in a directory. File systems may skip entries while others are removed,
@@ -85,6 +93,10 @@ func (r *remover) pass(dir *os.File, depth int) (removed bool, failed error) {
 // remove removes an entry of a directory, or moves it to the top.
 func (r *remover) remove(dir *os.File, name string, depth int) error {
 	at := int(dir.Fd())
+	var st unix.Stat_t
+	if r.freed != nil {
+		_ = unix.Fstatat(at, name, &st, unix.AT_SYMLINK_NOFOLLOW) // Unlinkat reports errors
+	}
 	err := unix.Unlinkat(at, name, 0)
 	if errors.Is(err, unix.EISDIR) || errors.Is(err, unix.EPERM) {
 		if dirErr := unix.Unlinkat(at, name, unix.AT_REMOVEDIR); !errors.Is(dirErr, unix.ENOTDIR) {
@@ -93,6 +105,7 @@ func (r *remover) remove(dir *os.File, name string, depth int) error {
 	}
 	switch {
 	case err == nil || errors.Is(err, unix.ENOENT):
+		r.count(&st)
 		return nil
 	case !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, unix.EEXIST):
 		return &fs.PathError{Op: "remove", Path: name, Err: err}
@@ -113,7 +126,14 @@ func (r *remover) remove(dir *os.File, name string, depth int) error {
 	if err := unix.Unlinkat(at, name, unix.AT_REMOVEDIR); err != nil && !errors.Is(err, unix.ENOENT) {
 		return &fs.PathError{Op: "remove", Path: name, Err: err}
 	}
+	r.count(&st)
 	return nil
+}
+
+func (r *remover) count(removed *unix.Stat_t) {
+	if r.freed != nil && (removed.Nlink == 1 || removed.Mode&unix.S_IFMT == unix.S_IFDIR) {
+		*r.freed += removed.Blocks * blockSize
+	}
 }
 
 func openDir(at int, name string) (*os.File, error) {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -136,5 +137,19 @@ func TestRemoveMounts(t *testing.T) {
 	}
 	if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the contents of a mount point were not removed: %v", err)
+	}
+}
+
+// TestRemoveCounting has a file with two names, below the level at which directories are moved up.
+func TestRemoveCounting(t *testing.T) {
+	const size = 4 << 20
+	dir := filepath.Join(t.TempDir(), "dir")
+	deep := dir + strings.Repeat("/d", 100)
+	if err := errors.Join(os.MkdirAll(deep, 0o700), os.WriteFile(deep+"/file", make([]byte, size), 0o600), os.Link(deep+"/file", deep+"/link")); err != nil {
+		t.Fatal(err)
+	}
+	var freed int64
+	if err := rmtree.RemoveCounting(dir, &freed); err != nil || freed < size || freed >= 2*size {
+		t.Errorf("freed %d bytes, want a little more than %d: %v", freed, size, err)
 	}
 }
