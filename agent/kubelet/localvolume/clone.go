@@ -84,7 +84,7 @@ func (m *Manager) beginClone(p place, r volumeapi.Request) (*clone, error) {
 		defer release()
 		if c.err = copytree.Copy(ctx, dir, c.temp); c.err != nil {
 			m.cfg.Log.Debug("cannot copy volume", "volume", c.source, "err", c.err)
-			_ = erase(c.temp) // the next attempt removes what is left
+			_ = erase(c.temp, nil) // the next attempt removes what is left
 		}
 	}()
 	return c, nil
@@ -101,7 +101,7 @@ func (m *Manager) abandon(p place, c *clone) {
 		return
 	}
 	delete(m.clones, path)
-	if err := errors.Join(erase(c.temp), atomicfile.Remove(p.recordFile())); err != nil {
+	if err := errors.Join(erase(c.temp, nil), atomicfile.Remove(p.recordFile())); err != nil {
 		m.cfg.Log.Warn("cannot remove an incomplete copy of a volume", "path", c.temp, "err", err)
 	}
 }

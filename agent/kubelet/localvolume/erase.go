@@ -18,8 +18,9 @@ import (
 )
 
 // erase is the only function in Skiff that removes the files of a volume; test/structure keeps it so. It
-// refuses every directory but a copy that was never complete, and one that condemn has renamed.
-func erase(path string) error {
+// refuses every directory but a copy that was never complete, and one that condemn has renamed. Unless freed is nil,
+// it adds their bytes to it.
+func erase(path string, freed *int64) error {
 	name, doomed := strings.CutPrefix(filepath.Base(path), removedPrefix)
 	if !doomed {
 		name, doomed = strings.CutPrefix(name, newPrefix)
@@ -28,7 +29,7 @@ func erase(path string) error {
 		return fmt.Errorf("%s must not be erased", path)
 	}
 	project := projectquota.Of(path)
-	if err := rmtree.Remove(path); err != nil {
+	if err := rmtree.RemoveCounting(path, freed); err != nil {
 		return cmp.Or(checkUnmounted(path), fmt.Errorf("erase %s: %w", path, err))
 	}
 	project.Free(filepath.Dir(path))
@@ -62,7 +63,7 @@ func (c Copy) condemnCopy() error {
 		held, release, err := c.Hold()
 		if err == nil {
 			defer release()
-			err = erase(held.Files())
+			err = erase(held.Files(), nil)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, paths.ErrPlanted) {
 			return err
@@ -90,10 +91,10 @@ func (d directory) condemnCopies(selected func(Copy) bool) (err error) {
 }
 
 // eraseAll erases the directories with a prefix.
-func (d directory) eraseAll(prefix string) error {
+func (d directory) eraseAll(prefix string, freed *int64) error {
 	list, err := d.list("", prefix)
 	for _, p := range list {
-		err = errors.Join(err, erase(d.join(prefix+p.name)))
+		err = errors.Join(err, erase(d.join(prefix+p.name), freed))
 	}
 	return err
 }
@@ -149,12 +150,12 @@ func (d directory) eraseVolumes(selected func(place) bool) error {
 			if !selected(p) {
 				continue
 			}
-			if err := errors.Join(erase(p.removed()), p.condemn(d.join(sub, p.name)), erase(p.removed())); err != nil {
+			if err := errors.Join(erase(p.removed(), nil), p.condemn(d.join(sub, p.name)), erase(p.removed(), nil)); err != nil {
 				return err
 			}
 		}
 	}
-	return errors.Join(d.eraseAll(newPrefix), d.eraseAll(removedPrefix))
+	return errors.Join(d.eraseAll(newPrefix, nil), d.eraseAll(removedPrefix, nil))
 }
 
 // unmark removes the files next to the volumes, of which there are none any more.

@@ -59,7 +59,7 @@ type Manager struct {
 
 	// forecasts, settled and readSpace are only used by the sweep. settled is when the space is free that the previous
 	// process may have released.
-	forecasts map[directory]forecast
+	forecasts map[directory][]forecast
 	settled   time.Time
 	readSpace func(directory) (space, error)
 
@@ -90,7 +90,7 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	cfg.KeepDeleted = cmp.Or(cfg.KeepDeleted, DefaultKeepDeleted)
 	m := &Manager{
-		cfg: cfg, wake: make(chan struct{}, 1), swept: make(chan struct{}), forecasts: map[directory]forecast{}, readSpace: directory.space,
+		cfg: cfg, wake: make(chan struct{}, 1), swept: make(chan struct{}), forecasts: map[directory][]forecast{}, readSpace: directory.space,
 		clones: map[string]*clone{}, ticked: map[directory]time.Time{}, refusals: map[string]refusal{}, postponed: map[place]time.Duration{},
 		sizes: map[string]int64{}, kept: map[place]diskusage.Usage{}, unstamped: map[place]diskusage.Usage{}, recount: map[string]bool{}, recounted: map[string]time.Time{},
 	}
@@ -180,7 +180,7 @@ func (m *Manager) claim(p place, size int64, objects volumeapi.Record) {
 // create creates an empty directory for a volume, which all users can write to, under its temporary name.
 func (m *Manager) create(p place, r volumeapi.Request) error {
 	temp := p.unfinished()
-	if err := erase(temp); err != nil {
+	if err := erase(temp, nil); err != nil {
 		return err
 	}
 	if err := m.remember(p, r.Record); err != nil {

@@ -155,7 +155,7 @@ func TestForeign(t *testing.T) {
 	for _, path := range append([]string{"", "/", "/etc", n.dir, n.other + "/../" + filepath.Base(victim) + "/" + name}, theirs...) {
 		wantError(t, "delete "+path, n.delete(path), volumeapi.StatusRefused, "left alone")
 		wantError(t, "purge "+path, n.api.Purge(t.Context(), "box", path), volumeapi.StatusRefused, "left alone")
-		if erase(path) == nil {
+		if erase(path, nil) == nil {
 			t.Errorf("erase accepts %q", path)
 		}
 	}

@@ -11,11 +11,14 @@ import (
 	"skiff/internal/files/diskusage"
 )
 
-// forecast is the free space that a disk will have when the blocks of erased volumes are back. It holds until the deadline.
+// forecast is what one erasure is yet to bring. It holds until its deadline, which no later erasure moves.
 type forecast struct {
-	free     int64
-	deadline time.Time
+	// unfreed is the bytes that were not free when the erasure ended, and free the disk's free space once they are.
+	unfreed, free int64
+	deadline      time.Time
 }
+
+func (f forecast) isOver() bool { return !time.Now().Before(f.deadline) }
 
 // settleTime returns when the blocks are back of any volume that was erased before now. Forecasts do not survive a restart,
 // but erasing a volume changes its directory.
@@ -37,7 +40,7 @@ func (m *Manager) makeRoom(ctx context.Context, d fileSystem, list []entry) erro
 	slices.SortStableFunc(list, oldestFirst)
 	for _, e := range list {
 		// Space that is about to be free is not worth another volume.
-		if err := m.eraseCondemned(ctx, d); err != nil {
+		if err := m.eraseCondemned(d); err != nil {
 			return err
 		}
 		if s, err := m.spaceSoon(e.dir, d); err != nil || s.free >= m.cfg.MinFree(s.size) {
@@ -59,20 +62,21 @@ func (m *Manager) makeRoom(ctx context.Context, d fileSystem, list []entry) erro
 }
 
 // eraseCondemned erases the volumes that are condemned. If Options.MinFree is set, it notes how much space that will bring.
-func (m *Manager) eraseCondemned(ctx context.Context, d fileSystem) (err error) {
+func (m *Manager) eraseCondemned(d fileSystem) (err error) {
 	for _, dir := range d {
 		places, _ := dir.list("", removedPrefix) // eraseAll reports errors
 		if m.cfg.MinFree == nil || len(places) == 0 {
-			err = errors.Join(err, dir.eraseAll(removedPrefix))
+			err = errors.Join(err, dir.eraseAll(removedPrefix, nil))
 			continue
 		}
-		s, _ := m.spaceSoon(dir, d) // so does makeRoom
-		for _, p := range places {
-			usage, _ := diskusage.Of(ctx, p.removed())
-			s.free += min(usage.Bytes, s.size-s.free)
-		}
-		err = errors.Join(err, dir.eraseAll(removedPrefix))
-		m.forecasts[dir] = forecast{s.free, time.Now().Add(diskusage.FreeTimeout)}
+		var erased int64
+		soon, _ := m.spaceSoon(dir, d) // so does makeRoom
+		before, _ := m.readSpace(dir)
+		err = errors.Join(err, dir.eraseAll(removedPrefix, &erased))
+		after, _ := m.readSpace(dir)
+		back := min(max(after.free-before.free, 0), erased)
+		f := forecast{unfreed: erased - back, free: soon.free + erased, deadline: time.Now().Add(diskusage.FreeTimeout)}
+		m.forecasts[dir] = append(slices.DeleteFunc(m.forecasts[dir], forecast.isOver), f)
 	}
 	return err
 }
@@ -81,10 +85,15 @@ func (m *Manager) eraseCondemned(ctx context.Context, d fileSystem) (err error) 
 // No other directory can answer for it: its disk may have been unmounted since d was put together.
 func (m *Manager) spaceSoon(own directory, d fileSystem) (space, error) {
 	s, err := m.readSpace(own)
+	var unfreed, expected int64
 	for _, dir := range d {
-		if f := m.forecasts[dir]; time.Now().Before(f.deadline) {
-			s.free = max(s.free, f.free)
+		for _, f := range m.forecasts[dir] {
+			if !f.isOver() {
+				unfreed, expected = unfreed+f.unfreed, max(expected, f.free)
+			}
 		}
 	}
+	// Either alone is too high: expected misses what was written since, and unfreed what has come back since.
+	s.free = max(s.free, min(expected, s.free+unfreed))
 	return s, err
 }

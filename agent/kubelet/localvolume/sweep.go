@@ -147,13 +147,13 @@ func fileSystems(dirs []directory) (list []fileSystem) {
 
 func (m *Manager) sweepFileSystem(ctx context.Context, d fileSystem, recount map[string]bool) (time.Duration, error) {
 	// Erasing comes first, also after an error: on a full disk, it makes room for the stamps.
-	err := m.eraseCondemned(ctx, d)
+	err := m.eraseCondemned(d)
 	next, trash := never, make([][]entry, len(d))
 	for i, dir := range d {
 		list, due, expired := m.expire(dir)
 		trash[i], next, err = list, min(next, due), errors.Join(err, expired)
 	}
-	err = errors.Join(err, m.makeRoom(ctx, d, slices.Concat(trash...)), m.eraseCondemned(ctx, d))
+	err = errors.Join(err, m.makeRoom(ctx, d, slices.Concat(trash...)), m.eraseCondemned(d))
 	for i, dir := range d {
 		err = errors.Join(err, m.measureDeleted(ctx, dir, trash[i], recount))
 	}
