@@ -48,9 +48,9 @@ func (m *Manager) requestRecount(namespace string) {
 // measureDeleted measures the deleted volumes in a directory that are new, or belong to one of these namespaces.
 func (m *Manager) measureDeleted(ctx context.Context, dir directory, trash []entry, namespaces map[string]bool) (err error) {
 	due := func(e entry) bool { return (e.Inodes == 0 || namespaces[e.Namespace]) && ctx.Err() == nil }
-	for _, e := range trash {
+	for i, e := range trash {
 		if due(e) {
-			err = errors.Join(err, m.measure(ctx, e))
+			err = errors.Join(err, m.measure(ctx, &trash[i]))
 		}
 	}
 	m.mu.Lock()

@@ -32,22 +32,31 @@ func settleTime(dirs []directory) time.Time {
 	return time.Now().Add(wait)
 }
 
-// makeRoom erases the oldest volumes in the trash while the disk has less free space than Options.MinFree asks for.
+// makeRoom erases volumes in the trash while the disk has less free space than Options.MinFree asks for. They have been
+// measured, unless ctx has ended.
 func (m *Manager) makeRoom(ctx context.Context, d fileSystem, list []entry) error {
 	if m.cfg.MinFree == nil || time.Now().Before(m.settled) {
 		return nil
 	}
+	list = slices.DeleteFunc(list, func(e entry) bool { return e.Postponed })
 	slices.SortStableFunc(list, oldestFirst)
-	for _, e := range list {
+	for len(list) > 0 && ctx.Err() == nil {
 		// Space that is about to be free is not worth another volume.
 		if err := m.eraseCondemned(d); err != nil {
 			return err
 		}
-		if s, err := m.spaceSoon(e.dir, d); err != nil || s.free >= m.cfg.MinFree(s.size) {
+		missing, err := m.missing(list[0].dir, d)
+		if err != nil || missing <= 0 {
 			return err
 		}
-		err := m.ifTrashed(e, func() error {
-			if _, asked := m.postponed[e.place]; asked || e.Postponed {
+		i := oldestNeeded(list, missing)
+		e := list[i]
+		list = slices.Delete(list, i, i+1)
+		if missing, err := m.missing(e.dir, d); err != nil || missing <= 0 { // only its own directory can answer for it
+			return err
+		}
+		err = m.ifTrashed(e, func() error {
+			if _, asked := m.postponed[e.place]; asked {
 				return nil
 			}
 			m.cfg.Warn("TrashPurged", fmt.Sprintf("The deleted volume of PVC %s/%s was erased early, because the disk with %s has less free space than volume-trash-min-free", e.Namespace, e.Claim, e.dir))
@@ -59,6 +68,28 @@ func (m *Manager) makeRoom(ctx context.Context, d fileSystem, list []entry) erro
 		}
 	}
 	return nil
+}
+
+// oldestNeeded returns the index of the volume to erase next, in a list with the oldest first. A volume only has to go if
+// all older ones together are not enough. What it brings then spares older ones, so that a large deletion does not take
+// everybody's small volumes with it.
+func oldestNeeded(list []entry, missing int64) (oldest int) {
+	var older int64
+	for _, e := range list {
+		older += e.Bytes
+	}
+	for i, e := range slices.Backward(list) {
+		if older -= e.Bytes; older < missing {
+			oldest, missing = i, missing-e.Bytes
+		}
+	}
+	return oldest
+}
+
+// missing returns how many bytes a directory of d lacks for Options.MinFree, 0 or less if it has enough.
+func (m *Manager) missing(own directory, d fileSystem) (int64, error) {
+	s, err := m.spaceSoon(own, d)
+	return m.cfg.MinFree(s.size) - s.free, err
 }
 
 // eraseCondemned erases the volumes that are condemned. If Options.MinFree is set, it notes how much space that will bring.

@@ -2,6 +2,7 @@ package localvolume
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -129,4 +130,52 @@ func TestMinFreeAddsUp(t *testing.T) {
 	}
 	d.free = 97 * mib
 	d.wantKept(old, true)
+}
+
+// TestMinFreeSpares lists the volumes in MiB, the oldest first. The newest has only just been deleted.
+func TestMinFreeSpares(t *testing.T) {
+	for what, test := range map[string]struct {
+		sizes           []int
+		missing         int64
+		postponed, deep int // a volume's number, from 1
+		kept            []int
+	}{
+		"the newest is enough":      {sizes: []int{1, 1, 6}, missing: 5, kept: []int{1, 2}},
+		"the older ones are enough": {sizes: []int{1, 1, 6}, missing: 2, kept: []int{3}},
+		"the oldest adds the rest":  {sizes: []int{1, 1, 3, 6}, missing: 4, kept: []int{2, 4}},
+		"nothing is enough":         {sizes: []int{1, 2}, missing: 9},
+		"the large one has to stay": {sizes: []int{1, 6}, missing: 5, postponed: 2, kept: []int{2}},
+		"the oldest has to stay":    {sizes: []int{6, 1, 6}, missing: 5, postponed: 1, kept: []int{1, 2}},
+		"one only seems to be huge": {sizes: []int{2, 2, 6}, missing: 4, deep: 2, kept: []int{3}},
+	} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := newDisk(t)
+				var volumes []place
+				for i, size := range test.sizes {
+					d.sweep(t.Context())
+					pass(time.Second)
+					depth := 0
+					if i+1 == test.deep {
+						depth = 205
+					}
+					volumes = append(volumes, d.trash(size*mib, depth))
+				}
+				if test.postponed > 0 {
+					must(t, d.Postpone(t.Context(), volumeapi.Target{Path: volumes[test.postponed-1].trashed()}))
+				}
+				d.free = (100 - test.missing) * mib
+				d.sweep(t.Context())
+				var kept []int
+				for i, p := range volumes {
+					if exists(p.trashed()) {
+						kept = append(kept, i+1)
+					}
+				}
+				if !slices.Equal(kept, test.kept) {
+					t.Errorf("kept %v, want %v", kept, test.kept)
+				}
+			})
+		})
+	}
 }

@@ -153,11 +153,11 @@ func (m *Manager) sweepFileSystem(ctx context.Context, d fileSystem, recount map
 		list, due, expired := m.expire(dir)
 		trash[i], next, err = list, min(next, due), errors.Join(err, expired)
 	}
-	err = errors.Join(err, m.makeRoom(ctx, d, slices.Concat(trash...)), m.eraseCondemned(d))
+	err = errors.Join(err, m.eraseCondemned(d))
 	for i, dir := range d {
 		err = errors.Join(err, m.measureDeleted(ctx, dir, trash[i], recount))
 	}
-	return next, err
+	return next, errors.Join(err, m.makeRoom(ctx, d, slices.Concat(trash...)), m.eraseCondemned(d))
 }
 
 // expire stamps the new volumes in a trash, and condemns those whose time is over. It returns the others, and the
@@ -220,8 +220,8 @@ func (m *Manager) keepDeleted() time.Duration {
 	return m.cfg.KeepDeleted
 }
 
-// measure adds the volume's size to its stamp.
-func (m *Manager) measure(ctx context.Context, e entry) error {
+// measure adds the volume's size to e, and to its stamp.
+func (m *Manager) measure(ctx context.Context, e *entry) error {
 	usage, _ := diskusage.Of(ctx, e.Path) // what cannot be read must not keep the namespace waiting
 	if ctx.Err() != nil {
 		return nil
@@ -231,7 +231,7 @@ func (m *Manager) measure(ctx context.Context, e entry) error {
 	}
 	before := e.stamp
 	e.setUsage(usage)
-	return m.ifTrashed(e, func() error {
+	return m.ifTrashed(*e, func() error {
 		if !e.stamped {
 			m.unstamped[e.place] = diskusage.Usage{Bytes: e.Bytes, Inodes: e.Inodes}
 		}
