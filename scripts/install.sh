@@ -380,7 +380,7 @@ verify_with_openssl() {
 check_version() {
 	got=$(version_of "$dir/skiff-$arch") || fail "cannot run $dir/skiff-$arch: $(printf '%s\n' "$got" | tail -n 1)"
 	[ "$got" = "${version:-$got}" ] || fail "$source has Skiff $got, not $version"
-	[ -n "$newest" ] || return 0
+	[ -n "$newest" ] || [ "$got" != "${version:-$VERSION}" ] || return 0
 	had=
 	! find_installed || had=$(version_of "$skiff") || had=
 	for known in "$VERSION" "$had"; do
@@ -397,19 +397,28 @@ version_of() {
 	printf '%s\n' "$text" | sed -n 's/^skiff  *//p'
 }
 
-# older A B reports whether A is older than B. It is not if B is a pre-release, which a channel may not have.
+# older A B reports whether A is older than B, as semver.org orders them: v0.4.0, v0.5.0-rc.2, v0.5.0-rc.10, v0.5.0.
 older() {
 	a=${1#v} b=${2#v}
-	case $b in *-* | '') return 1 ;; esac
-	for _ in major minor patch; do
-		x=${a%%[!0-9]*} y=${b%%[!0-9]*}
-		if [ "${x:-0}" -ne "${y:-0}" ]; then
-			[ "${x:-0}" -lt "${y:-0}" ]
-			return
-		fi
+	a=${a%%+*} b=${b%%+*}
+	if [ "${a%%-*}" != "${b%%-*}" ]; then
+		a=${a%%-*}. b=${b%%-*}.
+	else
+		case $a,$b in
+		*-*,*-*) a=${a#*-}. b=${b#*-}. ;;
+		*-*,*) return 0 ;;
+		*) return 1 ;;
+		esac
+	fi
+	while [ -n "$a" ] && [ "${a%%.*}" = "${b%%.*}" ]; do
 		a=${a#*.} b=${b#*.}
 	done
-	return 1
+	a=${a%%.*} b=${b%%.*}
+	# shellcheck disable=SC3012 # dash, bash and BusyBox have it
+	case $a$b in
+	"$a" | "$b" | *[!0-9]*) [ "$a" \< "$b" ] ;; # one has ended, or is not a number
+	*) [ "$a" -lt "$b" ] ;;
+	esac
 }
 
 { main "$@"; }

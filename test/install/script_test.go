@@ -114,7 +114,7 @@ func TestNewest(t *testing.T) {
 	url := m.add("skiff", fakeRelease(t, "v1.9.0", s))
 	inEachShell(t, func(t *testing.T, shell string) {
 		for installed, allowed := range map[string]bool{
-			"v1.8.11": true, "v1.9.0": true, "v1.9.1": false, "v1.10.0": false, "v2.0.0": false, "v1.10.0-rc.1": true,
+			"v1.8.11": true, "v1.9.0": true, "v1.9.1": false, "v1.10.0": false, "v2.0.0": false, "v1.10.0-rc.1": false, "v1.9.0-rc.1": true,
 		} {
 			b := newBox(t, shell, "curl", "openssl")
 			b.env = append(b.env, "INSTALL_SKIFF_BIN_DIR="+b.bin)
@@ -128,6 +128,42 @@ func TestNewest(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestPreReleases checks that pre-releases have their places in the order of versions.
+func TestPreReleases(t *testing.T) {
+	t.Parallel()
+	m, s := newMirror(t), testrelease.NewKey(t)
+	ascending := []string{"v0.4.0", "v0.5.0-dev+g12-ab", "v0.5.0-rc", "v0.5.0-rc.2", "v0.5.0-rc.10", "v0.5.0", "v0.10.0-rc.1"}
+	installers, urls := map[string][]byte{}, map[string]string{}
+	for i, version := range ascending {
+		files := fakeRelease(t, version, s)
+		installers[version], urls[version] = files["install.sh"], m.add(fmt.Sprint(i), files)
+	}
+	inEachShell(t, func(t *testing.T, shell string) {
+		b := newBox(t, shell, "curl", "openssl")
+		for i, next := range ascending[1:] {
+			old := ascending[i]
+			b.refuses("has Skiff "+old+" as the newest, but there is "+next, installers[next], "--mirror", urls[old], "--channel=latest")
+			if out, err := b.pipe(installers[old], "--mirror", urls[next], "--channel=latest"); err != nil {
+				t.Errorf("%s after %s: %v\n%s", next, old, err, out)
+			}
+		}
+	})
+}
+
+// TestOlderWithoutChannel uses the install.sh in an archive, which has no checksum that would refuse another archive.
+func TestOlderWithoutChannel(t *testing.T) {
+	t.Parallel()
+	m, s := newMirror(t), testrelease.NewKey(t)
+	tar := exec.Command("tar", "-xzOf", "-", "install.sh")
+	tar.Stdin = bytes.NewReader(fakeRelease(t, "v1.2.3", s)[testrelease.Archive])
+	installer, err := tar.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	url := m.add("old", fakeRelease(t, "v1.1.0", s))
+	newBox(t, "busybox", "curl", "openssl").refuses("has Skiff v1.1.0 as the newest, but there is v1.2.3", installer, "--mirror", url)
 }
 
 // TestReleases checks the addresses of versions and channels.
