@@ -70,7 +70,7 @@ func runInstall(c *cli.Context) error {
 	}
 	setUmask()
 	show := &installProgress{out: c.App.Writer, terminal: isTerminal(c.App.Writer)}
-	executable, err := verifiedExecutable()
+	executable, err := verifiedExecutable(show)
 	if err != nil {
 		return fmt.Errorf("install: %w", err)
 	}
@@ -158,15 +158,21 @@ func checkBox(c *cli.Context, box check.Box, show install.Progress) error {
 }
 
 // verifiedExecutable returns the running executable. If it is in an unpacked release, the release
-// must be complete and signed.
-func verifiedExecutable() (string, error) {
+// must be complete and signed. A release without its list and signature looks like a bare executable, so
+// the user is told when nothing is verified.
+func verifiedExecutable(show install.Progress) (string, error) {
 	path, err := os.Executable()
 	if err != nil {
 		return "", err
 	}
 	err = release.VerifyDir(filepath.Dir(path))
-	if errors.Is(err, release.ErrNotRelease) || errors.Is(err, release.ErrNoKey) {
-		return path, nil // there is nothing to verify
+	switch {
+	case errors.Is(err, release.ErrNotRelease):
+		show.Note("skiff has verified no files: there is no " + release.SumsFile + " next to " + path)
+	case errors.Is(err, release.ErrNoKey):
+		show.Note("skiff has verified no files: it was built without a release key")
+	default:
+		return path, err
 	}
-	return path, err
+	return path, nil
 }

@@ -158,3 +158,12 @@ func TestInstallLine(t *testing.T) {
 		t.Errorf("from an archive: %s", got)
 	}
 }
+
+// TestBareExecutable checks that one is accepted, but not as if it were verified. The test's own is such an executable.
+func TestBareExecutable(t *testing.T) {
+	var out strings.Builder
+	path, err := verifiedExecutable(&installProgress{out: &out})
+	if err != nil || path == "" || !strings.Contains(out.String(), "verified no files") {
+		t.Errorf("got %q, %v, and the output %q", path, err, &out)
+	}
+}

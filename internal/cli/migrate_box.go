@@ -75,7 +75,7 @@ func (notesOnly) Begin(string) func(error) { return func(error) {} }
 
 func (b *k3sBox) Install(ctx context.Context) error {
 	j := b.journal
-	executable, err := verifiedExecutable()
+	executable, err := verifiedExecutable(b.show)
 	if err != nil {
 		return err
 	}

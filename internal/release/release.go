@@ -40,7 +40,7 @@ const (
 const again = "copy or download the release again"
 
 var (
-	// ErrNotRelease says that a directory has no signed list of files.
+	// ErrNotRelease says that a directory has neither a list of files nor its signature.
 	ErrNotRelease = errors.New("it has no " + SumsFile + ", so it is not an unpacked release")
 	// ErrNoKey says that this executable was not built for a release.
 	ErrNoKey = errors.New("this executable was built without a release key, so it cannot verify releases; upgrade with `skiff install`")
@@ -72,7 +72,9 @@ func verify(dir, key string) error {
 		return err
 	}
 	defer root.Close()
-	if _, err := root.Lstat(SumsFile); errors.Is(err, fs.ErrNotExist) {
+	_, sumsErr := root.Lstat(SumsFile)
+	_, signatureErr := root.Lstat(SignatureFile)
+	if errors.Is(sumsErr, fs.ErrNotExist) && errors.Is(signatureErr, fs.ErrNotExist) {
 		return ErrNotRelease
 	}
 	if key == "" {

@@ -127,7 +127,11 @@ func TestVerify(t *testing.T) {
 		{"absolute path", func(t *testing.T, dir string) { sign(t, dir, list(map[string]string{"/etc/passwd": ""}), key) }, "not a checksum and a file"},
 		{"short checksum", func(t *testing.T, dir string) { sign(t, dir, "ab  LICENSE\n", key) }, "not a checksum and a file"},
 		{"empty list", func(t *testing.T, dir string) { sign(t, dir, "", key) }, "SHA256SUMS is empty"},
-		{"no list", func(t *testing.T, dir string) { remove(t, at(dir, SumsFile)) }, ErrNotRelease.Error()},
+		{"no list", func(t *testing.T, dir string) { remove(t, at(dir, SumsFile)) }, "SHA256SUMS is missing; copy or download"},
+		{"neither list nor signature", func(t *testing.T, dir string) {
+			remove(t, at(dir, SumsFile))
+			remove(t, at(dir, SignatureFile))
+		}, ErrNotRelease.Error()},
 		{"no directory", func(t *testing.T, dir string) { remove(t, dir) }, "no such file or directory"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
