@@ -202,17 +202,25 @@ func beginUpgrade(c *cli.Context, client upgrade.Client, spec upgrade.Spec, file
 			return fmt.Errorf("upgrade: %w", err)
 		}
 	}
+	if err := putArchives(c.App.Writer, box.DataDir, files); err != nil {
+		return err
+	}
+	return retry.RetryOnConflict(retry.DefaultRetry, func() error { return putUpgrade(c, client, spec) })
+}
+
+// putArchives copies archives to the data directory, and says what is verified of them.
+func putArchives(w io.Writer, dataDir string, files map[release.Archive]string) error {
 	for a, path := range files {
 		f, err := os.Open(path)
 		if err == nil {
-			err = errors.Join(member.Archives(box.DataDir).Put(a, f), f.Close())
+			err = errors.Join(member.Archives(dataDir).Put(a, f), f.Close())
 		}
 		if err != nil {
 			return fmt.Errorf("upgrade: %s: %w", path, err)
 		}
-		fmt.Fprintf(c.App.Writer, "%s is Skiff %s, and its signature is valid.\n", path, a)
+		fmt.Fprintf(w, "%s has Skiff %s. Its executable has a valid signature; its other files are neither verified nor installed.\n", path, a)
 	}
-	return retry.RetryOnConflict(retry.DefaultRetry, func() error { return putUpgrade(c, client, spec) })
+	return nil
 }
 
 func putUpgrade(c *cli.Context, client upgrade.Client, spec upgrade.Spec) error {

@@ -1,15 +1,21 @@
 package cli
 
 import (
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"skiff/internal/release"
+	"skiff/internal/release/releasetest"
+	"skiff/internal/version"
 	"skiff/server/controllers/upgrade"
 )
 
@@ -26,6 +32,21 @@ func TestParseWindow(t *testing.T) {
 		if got := fmt.Sprint(parseWindow(text)); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}
+	}
+}
+
+func TestUpgradeSaysWhatIsVerified(t *testing.T) {
+	defer func(key string) { version.ReleaseKey = key }(version.ReleaseKey)
+	version.ReleaseKey = releasetest.PublicKey()
+	a, path := release.Archive{Version: "v0.3.0", Arch: "arm"}, filepath.Join(t.TempDir(), "archive")
+	files := append(releasetest.Files(a, []byte("signed")), releasetest.File{Name: "install.sh", Data: []byte("not signed")})
+	if err := os.WriteFile(path, releasetest.Pack(t, gzip.NoCompression, files), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	err := putArchives(&out, t.TempDir(), map[release.Archive]string{a: path})
+	if want := "has Skiff v0.3.0 for arm. Its executable has a valid signature; its other files are neither verified nor installed.\n"; err != nil || !strings.HasSuffix(out.String(), want) {
+		t.Errorf("got %q, %v, want %q", &out, err, want)
 	}
 }
 
