@@ -1,9 +1,11 @@
 package volumeadmin
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -15,7 +17,7 @@ import (
 // released. Manifests, charts and StatefulSets create a deleted claim again, and the application then runs without its data.
 func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 	reported := map[string]bool{}
-	for _, v := range volumes {
+	for _, v := range slices.SortedStableFunc(slices.Values(volumes), lastUsedFirst) {
 		key := v.ClaimKey()
 		c, where := o.claims[key], map[State]string{Deleted: "in the trash", State(corev1.VolumeReleased): "released"}[v.State]
 		if c == nil || where == "" || c.DeletionTimestamp != nil || volumeapi.IsEphemeral(c) || reported[key] || len(list) == maxProblems {
@@ -29,10 +31,14 @@ func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 		case c.Spec.VolumeName == v.Name:
 			list = append(list, volumeapi.Problem{Name: "VolumeDisplaced", Claim: key, What: fmt.Sprintf("PVC %s is waiting for its volume, which is %s", key, where), Do: "skiff volume undelete " + v.Name})
 		case present != nil && !volumeapi.IsChosen(present) && !isRestoredFrom(present, v.Name):
+			which := "that one"
+			if slices.ContainsFunc(volumes, func(w Volume) bool { return w.ClaimKey() == key && w.State == Deleted && w.Name != v.Name }) {
+				which = "the last one (`skiff volume list --deleted` shows others)"
+			}
 			list = append(list, volumeapi.Problem{
 				Name: "VolumeDisplaced", Claim: key, What: fmt.Sprintf("PVC %s has a new volume, while node %s has an earlier one that is %s", key, v.Node, where),
-				Do: fmt.Sprintf("to get that one back: skiff volume undelete %s --replace; to continue without it: skiff kubectl annotate pv %s %s=true",
-					key, present.Name, volumeapi.AnnotationChosen),
+				Do: fmt.Sprintf("to get %s back: skiff volume undelete %s --replace; to continue without it: skiff kubectl annotate pv %s %s=true",
+					which, v.Name, present.Name, volumeapi.AnnotationChosen),
 			})
 		default:
 			continue
@@ -40,6 +46,13 @@ func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 		reported[key] = true
 	}
 	return list
+}
+
+// lastUsedFirst orders the volumes of each claim: those outside of the trash, and then the most recently deleted one.
+// What a restore or a move has left in the trash is older than the volume that was in use afterwards.
+func lastUsedFirst(a, b Volume) int {
+	never := time.Unix(1<<40, 0)
+	return cmp.Or(cmp.Compare(a.ClaimKey(), b.ClaimKey()), cmp.Or(b.Deleted, never).Compare(cmp.Or(a.Deleted, never)))
 }
 
 // isRestoredFrom reports whether somebody has asked for a backup of another volume as the data of this one.

@@ -109,7 +109,7 @@ func TestDisplaced(t *testing.T) {
 		claim *corev1.PersistentVolumeClaim
 		want  string
 	}{
-		"created again":            {Deleted, claim("data", "new"), "skiff volume undelete shop/data --replace"},
+		"created again":            {Deleted, claim("data", "new"), "skiff volume undelete pv --replace"},
 		"created again, retained":  {"Released", claim("data", "new"), "an earlier one that is released"},
 		"created from an export":   {Deleted, claim("data", "pv"), "skiff volume undelete pv"},
 		"somebody has decided":     {Deleted, claim("data", "chosen"), ""},
@@ -124,6 +124,22 @@ func TestDisplaced(t *testing.T) {
 		v := Volume{Volume: trashed, State: test.state}
 		if got := o.displaced([]Volume{v, v}); len(got) != min(len(test.want), 1) || !strings.Contains(fmt.Sprint(got), test.want) {
 			t.Errorf("%s: %v, want %q", what, got, test.want)
+		}
+	}
+}
+
+// TestDisplacedAmongSeveral checks that status does not offer what an earlier restore has left in the trash.
+func TestDisplacedAmongSeveral(t *testing.T) {
+	leftover := trashed
+	leftover.Name, leftover.Deleted = "before-the-restore", trashed.Deleted.Add(-time.Hour)
+	for _, last := range []volumeapi.Volume{trashed, live} {
+		o := objects{after: map[string]*corev1.PersistentVolume{"new": newVolume("new", box, corev1.VolumeBound)}}
+		if o.setClaims([]corev1.PersistentVolumeClaim{*claim("data", "new")}); last.Deleted.IsZero() {
+			o.after["pv"] = newVolume("pv", box, corev1.VolumeReleased)
+		}
+		got := compare([]answer{{node: box, Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{leftover, last}}}}, o).Problems
+		if len(got) != 1 || !strings.Contains(got[0].Do, "skiff volume undelete pv --replace") || !strings.Contains(got[0].Do, "skiff volume list --deleted") {
+			t.Errorf("%s: got %v, want the last volume, and a hint at the other", last.Path, got)
 		}
 	}
 }
