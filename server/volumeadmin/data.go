@@ -195,6 +195,13 @@ func (p *planner) state(ctx context.Context, v *subject) (answering string, has 
 	return v.node, report.Find(volumedata.NameOf(v.pv)) != nil
 }
 
+// wayBack is the advice of status, for an order that is refused.
+func (p *planner) wayBack(ctx context.Context, v *subject) string {
+	return wayBack(v.name.String(), v.status, func(node string) bool {
+		return p.node(node) == nil && p.Repositories.IsServer(node) || p.answers(ctx, node)
+	})
+}
+
 // directory returns the directory for a volume of a class that comes to a node.
 func (p *planner) directory(ctx context.Context, class string) string {
 	if c, err := p.Client.StorageV1().StorageClasses().Get(ctx, class, metav1.GetOptions{}); err == nil && p.Dir == "" {
@@ -212,7 +219,7 @@ func (p *planner) planMove(ctx context.Context, v *subject) error {
 		return refuse("PVC %s is already in %s on node %s", v.name, here, v.node)
 	}
 	if _, has := p.state(ctx, v); !has {
-		return refuse("node %s does not answer, or lacks the data of PVC %s; %s", v.node, v.name, wayBack(v.name.String(), v.status))
+		return refuse("node %s does not answer, or lacks the data of PVC %s; %s", v.node, v.name, p.wayBack(ctx, v))
 	}
 	v.transfer.Kind, v.transfer.To, v.transfer.From.Bytes = volumedata.Move, to, v.status.Backup.Latest.Bytes
 	return nil
@@ -228,7 +235,7 @@ func (p *planner) planFailover(ctx context.Context, v *subject) error {
 	case standby.Time.IsZero() && has:
 		return refuse("PVC %s has no complete standby, and its data is on node %s; see `skiff status`", v.name, v.node)
 	case standby.Time.IsZero():
-		return refuse("PVC %s has no complete standby; %s", v.name, wayBack(v.name.String(), v.status))
+		return refuse("PVC %s has no complete standby; %s", v.name, p.wayBack(ctx, v))
 	case cmp.Or(p.Node, standby.Node) != standby.Node:
 		return refuse("the standby of PVC %s is on node %s", v.name, standby.Node)
 	case has && !p.Lost: // nothing needs to be lost

@@ -117,16 +117,16 @@ func stranded(v Volume, answers []answer) []volumeapi.Problem {
 }
 
 // unmatched returns the problems of volumes that only the cluster has, or only a node.
-func (r *Report) unmatched() (list []volumeapi.Problem) {
+func (o objects) unmatched(volumes []Volume) (list []volumeapi.Problem) {
 	var orphans []Volume
-	for _, v := range r.Volumes {
+	for _, v := range volumes {
 		switch {
 		case v.State == Orphaned:
 			orphans = append(orphans, v)
 		case v.State == Missing && v.Data.Transfer.ID == "":
 			list = append(list, volumeapi.Problem{
 				Name: "VolumeMissing", Claim: v.ClaimKey(), Node: v.Node, What: fmt.Sprintf("node %s cannot find the data of PVC %s, which was created in %s", v.Node, v.ClaimKey(), v.Path),
-				Do: "mount its disk, add its parent directory to the node's volume-dir, or move it into one; if you have moved the data directory, keep the old one until then. Only " + wayBack(v.ClaimKey(), v.Data),
+				Do: "mount its disk, add its parent directory to the node's volume-dir, or move it into one; if you have moved the data directory, keep the old one until then. Only " + wayBack(v.ClaimKey(), v.Data, o.reachable),
 			})
 		}
 	}

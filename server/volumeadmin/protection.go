@@ -30,13 +30,17 @@ func (s *Server) backupOptions(ctx context.Context) (options *backup.VolumeOptio
 	return options, err
 }
 
-// wayBack says how a claim gets data again if its own is lost.
-func wayBack(claim string, s volumedata.Status) string {
+// wayBack says how a claim gets data again if its own is lost. It gives no command for a copy on a node that is not reachable.
+func wayBack(claim string, s volumedata.Status, reachable func(node string) bool) string {
+	at, onNode := backup.OnNode(s.Backup.Latest.Target)
+	away := onNode && !reachable(at.Node)
 	switch standby, saved := s.Standby.Time, s.Backup.Latest.Time; {
 	case s.Elsewhere != "":
 		return fmt.Sprintf("if the data is lost, go on with that on node %s, which may be the newest: skiff volume failover %s --node %[1]s", s.Elsewhere, claim)
-	case standby.After(saved):
+	case !standby.IsZero() && (standby.After(saved) || away) && reachable(s.Standby.Node):
 		return fmt.Sprintf("if the data is lost, go on with the standby of %s: skiff volume failover %s", ago(standby), claim)
+	case away:
+		return fmt.Sprintf("if the data is lost, you need the backup of %s, which is out of reach until node %s is back", ago(saved), at.Node)
 	case !saved.IsZero():
 		return fmt.Sprintf("if the data is lost, go on with the backup of %s: skiff volume restore %s", ago(saved), claim)
 	}
@@ -45,8 +49,8 @@ func wayBack(claim string, s volumedata.Status) string {
 
 func ago(t time.Time) string { return duration.HumanDuration(max(time.Since(t), 0)) + " ago" }
 
-// addProtection adds the state of backups and standbys to a report. options may be nil. reachable tells that of a node with backups.
-func (r *Report) addProtection(o objects, classes []storagev1.StorageClass, options *backup.VolumeOptions, reachable func(string) bool) {
+// addProtection adds the state of backups and standbys to a report. options may be nil.
+func (r *Report) addProtection(o objects, classes []storagev1.StorageClass, options *backup.VolumeOptions) {
 	var saved, unsaved, sameDisk []string
 	for i := range r.Volumes {
 		v := &r.Volumes[i]
@@ -63,11 +67,11 @@ func (r *Report) addProtection(o objects, classes []storagev1.StorageClass, opti
 		}
 		policy, invalid := volumedata.PolicyOf(parameters, claim.Annotations)
 		invalid = cmp.Or(invalid, policy.FitTo(pv))
-		c := protection{Volume: v, Policy: policy, created: pv.CreationTimestamp.Time}
+		c := protection{Volume: v, Policy: policy, created: pv.CreationTimestamp.Time, reachable: o.reachable}
 		if v.Protected, invalid = !policy.NoBackup, cmp.Or(invalid, missing); invalid != nil {
 			c.add("VolumeSettingInvalid", "correct it; until then, no old backup is removed", "has an invalid setting: %s", invalid)
 		}
-		if at, onNode := backup.OnNode(v.Data.Backup.Latest.Target); onNode && v.Protected && options != nil && !reachable(at.Node) {
+		if at, onNode := backup.OnNode(v.Data.Backup.Latest.Target); onNode && v.Protected && options != nil && !o.reachable(at.Node) {
 			c.overdue = true
 			c.add("VolumeBackupFailing", "bring it back, or change backup-to", "has its backups on node %s, which does not answer or has left the cluster", at.Node).Node = at.Node
 		}
@@ -108,9 +112,10 @@ func some(names []string) string { return texts.Some(names, maxProblems) }
 type protection struct {
 	*Volume
 	volumedata.Policy
-	created  time.Time
-	overdue  bool
-	problems []volumeapi.Problem
+	created   time.Time
+	reachable func(node string) bool
+	overdue   bool
+	problems  []volumeapi.Problem
 }
 
 // add adds a problem. What follows the last colon of format is a quote.
@@ -138,9 +143,9 @@ func (c *protection) check(options *backup.VolumeOptions) {
 	}
 	switch {
 	case c.deserted:
-		c.add("VolumeUnreachable", "join that node again under its name or, "+wayBack(claim, s), "is on node %s, which has left the cluster", c.Node)
+		c.add("VolumeUnreachable", "join that node again under its name; "+wayBack(claim, s, c.reachable), "is on node %s, which has left the cluster", c.Node)
 	case c.State == Unknown:
-		c.add("VolumeUnreachable", "bring the node back or, "+wayBack(claim, s), "is on node %s, which does not answer or lacks a disk", c.Node)
+		c.add("VolumeUnreachable", "bring the node back; "+wayBack(claim, s, c.reachable), "is on node %s, which does not answer or lacks a disk", c.Node)
 	case c.State != Missing:
 		c.checkCopies(options)
 	}

@@ -88,6 +88,8 @@ type objects struct {
 	awaited map[string]bool
 	// claims are the claims by NAMESPACE/NAME.
 	claims map[string]*corev1.PersistentVolumeClaim
+	// reachable reports whether the backups and standbys on a node can be read.
+	reachable func(node string) bool
 }
 
 func (s *Server) report(ctx context.Context) (*Report, error) {
@@ -113,11 +115,12 @@ func (s *Server) report(ctx context.Context) (*Report, error) {
 	if err := cmp.Or(err, failed); err != nil {
 		return nil, err
 	}
-	r := compare(answers, o)
-	r.addProtection(o, classes.Items, options, func(node string) bool {
+	o.reachable = func(node string) bool {
 		i := slices.IndexFunc(answers, func(a answer) bool { return a.node.Name == node })
 		return i >= 0 && answers[i].err == nil || i < 0 && s.Repositories.IsServer(node)
-	})
+	}
+	r := compare(answers, o)
+	r.addProtection(o, classes.Items, options)
 	return r, nil
 }
 
@@ -207,7 +210,7 @@ func compare(answers []answer, o objects) *Report {
 	slices.SortFunc(r.Volumes, func(a, b Volume) int {
 		return cmp.Or(cmp.Compare(a.ClaimKey(), b.ClaimKey()), a.Deleted.Compare(b.Deleted), cmp.Compare(a.Name, b.Name))
 	})
-	r.Problems = append(r.Problems, slices.Concat(r.unmatched(), o.unfinished(r.Volumes), o.displaced(r.Volumes))...) // in JSON, never null
+	r.Problems = append(r.Problems, slices.Concat(o.unmatched(r.Volumes), o.unfinished(r.Volumes), o.displaced(r.Volumes))...) // in JSON, never null
 	return r
 }
 

@@ -159,7 +159,7 @@ func TestInTrashElsewhere(t *testing.T) {
 		t.Errorf("got %v, want no problem", got)
 	}
 	s.Backup.Latest.Time = time.Unix(1e9, 0)
-	if got := wayBack("shop/data", s); !strings.HasSuffix(got, "failover shop/data --node "+box.Name) {
+	if got := wayBack("shop/data", s, nil); !strings.HasSuffix(got, "failover shop/data --node "+box.Name) {
 		t.Errorf("the advice for a missing volume is not the newest data: %s", got)
 	}
 }
