@@ -19,10 +19,16 @@ const refused = `forbidden: User "alice" cannot get this path`
 // for it.
 func refusing(t *testing.T) (dir, kubeconfig string) {
 	t.Helper()
+	return answering(t, http.StatusForbidden, fmt.Sprintf(`{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Forbidden","code":403,"message":%q}`, refused))
+}
+
+// answering is like refusing, for any answer in JSON.
+func answering(t *testing.T, code int, body string) (dir, kubeconfig string) {
+	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusForbidden)
-		fmt.Fprintf(w, `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Forbidden","code":403,"message":%q}`, refused)
+		w.WriteHeader(code)
+		fmt.Fprint(w, body)
 	}))
 	t.Cleanup(server.Close)
 	dir = t.TempDir()

@@ -51,7 +51,11 @@ func (d *dataClient) backups() ([]volumedata.Saved, error) {
 	for _, why := range found.Unread {
 		fmt.Fprintln(d.App.ErrWriter, "Warning: some backups cannot be read:", printable.Text(why))
 	}
-	return slices.DeleteFunc(found.Backups, func(b volumedata.Saved) bool { return cmp.Or(d.String("namespace"), b.Namespace) != b.Namespace }), err
+	list := slices.DeleteFunc(found.Backups, func(b volumedata.Saved) bool { return cmp.Or(d.String("namespace"), b.Namespace) != b.Namespace })
+	if len(list) == 0 && len(found.Unread) > 0 {
+		return nil, fmt.Errorf("%s: no backup could be read, but there may be some: correct what the warning says, and try again", d.what)
+	}
+	return list, err
 }
 
 // writeVolumeBackups writes a table for each repository, in the order of their first backups.
