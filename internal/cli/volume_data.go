@@ -52,7 +52,7 @@ func volumeDataCommands() []*cli.Command {
 		},
 		{
 			Name: "restore", Usage: "restore volumes from their backups, on another node if theirs is lost", Action: orderData,
-			UsageText: "skiff volume restore NAMESPACE/PVC...|--all-lost [--at TIME] [--node NODE] [--as NEW]\nskiff volume restore NAMESPACE/PVC --file PATH > FILE",
+			UsageText: "skiff volume restore NAMESPACE/PVC...|--all-lost [--at TIME|--backup ID] [--node NODE] [--as NEW]\nskiff volume restore NAMESPACE/PVC --file PATH [--at TIME|--backup ID] > FILE",
 			Description: `The pods are restarted when the data is there, and what it replaces goes to the trash. A PVC that no longer exists is
 created. With --as or --file, the application is not touched.`,
 			Flags: choosing(
@@ -60,7 +60,7 @@ created. With --as or --file, the application is not touched.`,
 				text("file", "only write this file to standard output, or this directory as a tar archive"), toggle("all-lost", "all volumes that are Missing or Unknown"), force(),
 			),
 		},
-		{Name: "files", Usage: "list the files in a backup", UsageText: "skiff volume files NAMESPACE/PVC [PATH] [--at TIME]", Action: listBackupFiles, Flags: choosing()},
+		{Name: "files", Usage: "list the files in a backup", UsageText: "skiff volume files NAMESPACE/PVC [PATH] [--at TIME|--backup ID]", Action: listBackupFiles, Flags: choosing()},
 		{
 			Name: "move", Usage: "move volumes to another node or disk", UsageText: "skiff volume move NAMESPACE/PVC... [--to NODE] [--dir DIRECTORY]", Action: orderData,
 			Description: `The data is copied while the application runs. Then its pods are deleted, the rest is copied, and they start on the new

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"flag"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,18 @@ func TestDoubt(t *testing.T) {
 		c := volumeClient{Context: cli.NewContext(&cli.App{}, flags, nil), all: []volumeadmin.Volume{test.present}, unasked: test.unasked}
 		if got := c.doubt(wanted); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
 			t.Errorf("%s, with %+v: %q, want %q", test.args, test.present, got, test.want)
+		}
+	}
+}
+
+// TestUsageNamesBackupFlag checks that the usage lines have the flag that errors advise for choosing a backup.
+func TestUsageNamesBackupFlag(t *testing.T) {
+	for _, c := range volumeDataCommands() {
+		takesIt := slices.ContainsFunc(c.Flags, func(f cli.Flag) bool { return f.Names()[0] == "backup" })
+		for line := range strings.Lines(c.UsageText) {
+			if takesIt && !strings.Contains(line, "--backup ID") {
+				t.Errorf("%q lacks --backup ID", line)
+			}
 		}
 	}
 }
