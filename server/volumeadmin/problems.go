@@ -31,14 +31,18 @@ func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 		case c.Spec.VolumeName == v.Name:
 			list = append(list, volumeapi.Problem{Name: "VolumeDisplaced", Claim: key, What: fmt.Sprintf("PVC %s is waiting for its volume, which is %s", key, where), Do: "skiff volume undelete " + v.Name})
 		case present != nil && !volumeapi.IsChosen(present) && !isRestoredFrom(present, v.Name):
-			which := "that one"
+			which, name := "that one", key
 			if slices.ContainsFunc(volumes, func(w Volume) bool { return w.ClaimKey() == key && w.State == Deleted && w.Name != v.Name }) {
 				which = "the last one (`skiff volume list --deleted` shows others)"
+				// Naming a volume skips undelete's checks of what a node claims. The one with the present data gains nothing by that.
+				if v.Node == volumeapi.HostnameOf(present) {
+					name = v.Name
+				}
 			}
 			list = append(list, volumeapi.Problem{
 				Name: "VolumeDisplaced", Claim: key, What: fmt.Sprintf("PVC %s has a new volume, while node %s has an earlier one that is %s", key, v.Node, where),
 				Do: fmt.Sprintf("to get %s back: skiff volume undelete %s --replace; to continue without it: skiff kubectl annotate pv %s %s=true",
-					which, v.Name, present.Name, volumeapi.AnnotationChosen),
+					which, name, present.Name, volumeapi.AnnotationChosen),
 			})
 		default:
 			continue

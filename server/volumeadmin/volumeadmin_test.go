@@ -109,7 +109,7 @@ func TestDisplaced(t *testing.T) {
 		claim *corev1.PersistentVolumeClaim
 		want  string
 	}{
-		"created again":            {Deleted, claim("data", "new"), "skiff volume undelete pv --replace"},
+		"created again":            {Deleted, claim("data", "new"), "skiff volume undelete shop/data --replace"},
 		"created again, retained":  {"Released", claim("data", "new"), "an earlier one that is released"},
 		"created from an export":   {Deleted, claim("data", "pv"), "skiff volume undelete pv"},
 		"somebody has decided":     {Deleted, claim("data", "chosen"), ""},
@@ -140,6 +140,11 @@ func TestDisplacedAmongSeveral(t *testing.T) {
 		got := compare([]answer{{node: box, Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{leftover, last}}}}, o).Problems
 		if len(got) != 1 || !strings.Contains(got[0].Do, "skiff volume undelete pv --replace") || !strings.Contains(got[0].Do, "skiff volume list --deleted") {
 			t.Errorf("%s: got %v, want the last volume, and a hint at the other", last.Path, got)
+		}
+		o.after["new"] = newVolume("new", other, corev1.VolumeBound)
+		got = compare([]answer{{node: box, Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{leftover, last}}}}, o).Problems
+		if len(got) != 1 || !strings.Contains(got[0].Do, "skiff volume undelete shop/data --replace") {
+			t.Errorf("%s: got %v, which must not vouch for a volume on another node", last.Path, got)
 		}
 	}
 }
