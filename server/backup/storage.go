@@ -132,7 +132,7 @@ func List(ctx context.Context, p objectstore.Store) ([]ArchiveInfo, error) {
 			list = append(list, k)
 		}
 	}
-	slices.SortFunc(list, func(a, b ArchiveInfo) int {
+	slices.SortStableFunc(list, func(a, b ArchiveInfo) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Revision, b.Revision), strings.Compare(a.Name, b.Name))
 	})
 	return list, nil

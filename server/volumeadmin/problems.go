@@ -17,7 +17,9 @@ import (
 // released. Manifests, charts and StatefulSets create a deleted claim again, and the application then runs without its data.
 func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 	reported := map[string]bool{}
-	for _, v := range slices.SortedStableFunc(slices.Values(volumes), lastUsedFirst) {
+	volumes = slices.Clone(volumes)
+	slices.SortFunc(volumes, lastUsedFirst)
+	for _, v := range volumes {
 		key := v.ClaimKey()
 		c, where := o.claims[key], map[State]string{Deleted: "in the trash", State(corev1.VolumeReleased): "released"}[v.State]
 		if c == nil || where == "" || c.DeletionTimestamp != nil || volumeapi.IsEphemeral(c) || reported[key] || len(list) == maxProblems {
@@ -56,7 +58,7 @@ func (o objects) displaced(volumes []Volume) (list []volumeapi.Problem) {
 // What a restore or a move has left in the trash is older than the volume that was in use afterwards.
 func lastUsedFirst(a, b Volume) int {
 	never := time.Unix(1<<40, 0)
-	return cmp.Or(cmp.Compare(a.ClaimKey(), b.ClaimKey()), cmp.Or(b.Deleted, never).Compare(cmp.Or(a.Deleted, never)))
+	return cmp.Or(cmp.Compare(a.ClaimKey(), b.ClaimKey()), cmp.Or(b.Deleted, never).Compare(cmp.Or(a.Deleted, never)), cmp.Compare(a.Name, b.Name))
 }
 
 // isRestoredFrom reports whether somebody has asked for a backup of another volume as the data of this one.
