@@ -22,6 +22,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Config configures a container.
@@ -230,10 +232,33 @@ func (c *Container) PowerOff() {
 	if err := c.cutDisk(); err != nil {
 		c.t.Errorf("cut the power of the disk: %v", err)
 	}
-	_ = c.first.Process.Kill() // --kill-child kills the first process, and with it all others
-	_ = c.first.Wait()
+	if err := c.kill(); err != nil {
+		c.t.Errorf("stop the container's processes: %v", err)
+	}
 	if err := c.groups.remove(); err != nil {
 		c.t.Errorf("the container's cgroups: %v", err)
+	}
+}
+
+// kill kills all processes of the container, and waits until they are gone. Empty cgroups do not
+// show that, because what Run has started is not in them. The first process of a PID namespace is
+// the last to exit.
+func (c *Container) kill() error {
+	first, err := unix.PidfdOpen(firstProcess(c.first.Process.Pid), 0)
+	_ = c.first.Process.Kill() // --kill-child kills the first process, and with it all others
+	_ = c.first.Wait()
+	if err != nil { // it has exited, or has not started
+		return nil
+	}
+	defer unix.Close(first)
+	for {
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(first), Events: unix.POLLIN}}, int(patience.Milliseconds()))
+		if n == 0 {
+			return os.ErrDeadlineExceeded
+		}
+		if !errors.Is(err, unix.EINTR) {
+			return err
+		}
 	}
 }
 
