@@ -39,6 +39,7 @@ type Daemon struct {
 	network     podNetwork
 	events      *eventHub
 	exits       exitSaver
+	attachments attachments
 	failed      chan error
 	locks       []io.Closer
 	closeOnce   sync.Once

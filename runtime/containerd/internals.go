@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -64,6 +66,25 @@ const (
 type criService interface {
 	runtimeapi.RuntimeServiceServer
 	runtimeapi.ImageServiceServer
+}
+
+// streamServer returns the handler of the CRI plugin's streaming server, which containerd does not export
+// (plugins/cri/cri.go, internal/cri/server/service.go).
+func streamServer(plugin any) (http.Handler, bool) {
+	v := reflect.ValueOf(plugin)
+	for _, field := range []string{"Closer", "streamServer"} {
+		for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+			v = v.Elem()
+		}
+		if v.Kind() != reflect.Struct {
+			return nil, false
+		}
+		v = v.FieldByName(field)
+	}
+	if !v.CanAddr() {
+		return nil, false
+	}
+	return reflect.TypeAssert[http.Handler](reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem())
 }
 
 // imageUpdater makes CRI reload a changed image immediately, instead of when it receives the event.

@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"fmt"
+	"net/http"
 
 	// Only what CRI with runc and the clients of Config.Socket need. Each plugin registers itself.
 	_ "github.com/containerd/containerd/v2/core/runtime/v2"
@@ -48,9 +49,10 @@ const (
 
 // inMemoryServices holds the in-memory services of a running daemon.
 type inMemoryServices struct {
-	cri    criService
-	images imageUpdater
-	client *client.Client
+	cri     criService
+	streams http.Handler
+	images  imageUpdater
+	client  *client.Client
 }
 
 // registerServicesPlugin registers a containerd plugin that stores the daemon's services in out.
@@ -85,6 +87,9 @@ func (i *inMemoryServices) fill(ic *plugin.InitContext) error {
 	var ok bool
 	if i.cri, ok = instance.(criService); !ok {
 		return fmt.Errorf("cri plugin is a %T without the cri services", instance)
+	}
+	if i.streams, ok = streamServer(instance); !ok {
+		return fmt.Errorf("cri plugin is a %T without a streaming server", instance)
 	}
 	if instance, err = ic.GetByID(plugins.CRIServicePlugin, "images"); err != nil {
 		return fmt.Errorf("find the cri image plugin: %w", err)

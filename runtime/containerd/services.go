@@ -163,10 +163,6 @@ func (r *runtimeService) Exec(ctx context.Context, req *runtimeapi.ExecRequest) 
 	return call(ctx, req, r.d.services.cri.Exec)
 }
 
-func (r *runtimeService) Attach(ctx context.Context, req *runtimeapi.AttachRequest) (*runtimeapi.AttachResponse, error) {
-	return call(ctx, req, r.d.services.cri.Attach)
-}
-
 func (r *runtimeService) PortForward(ctx context.Context, req *runtimeapi.PortForwardRequest) (*runtimeapi.PortForwardResponse, error) {
 	return call(ctx, req, r.d.services.cri.PortForward)
 }

@@ -279,12 +279,7 @@ func stepAfterOutage(t *testing.T, b *box) {
 	b.load(t, "outage", &ids)
 	for name, code := range map[string]string{"input": "5\n", "input-tty": "6\n"} {
 		tty := strings.HasSuffix(name, "-tty")
-		var resp *runtimeapi.AttachResponse
-		var err error
-		eventually(t, "the port of the streaming server, which starts after CRI is ready", func() bool {
-			resp, err = d.Runtime().Attach(testContext(t), &runtimeapi.AttachRequest{ContainerId: ids[name], Stdin: true, Stdout: true, Tty: tty})
-			return !strings.Contains(resp.GetUrl(), ":0/")
-		})
+		resp, err := d.Runtime().Attach(testContext(t), &runtimeapi.AttachRequest{ContainerId: ids[name], Stdin: true, Stdout: true, Tty: tty})
 		if err == nil {
 			_, err = stream(t, resp.Url, typed(t, code), tty)
 		}
