@@ -262,7 +262,7 @@ func TestVolumeDisk(t *testing.T) {
 		k.awaitVolumes(strings.TrimSpace(strings.Repeat("Deleted ", i+1)), "--deleted")
 	}
 	k.apply(diaryApp("tenant", "local") + "---" + diaryApp("shop", "local"))
-	k.says("namespace tenant gets no new volumes", "status")
+	k.says("namespace tenant gets no new or larger volumes", "status")
 	k.awaitDiary("shop", 1)
 	k.Kubectl("delete", "namespace/tenant")
 

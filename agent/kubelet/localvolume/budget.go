@@ -27,9 +27,9 @@ type refusal struct {
 	at  time.Time
 }
 
-// admit returns an error if a new volume's namespace has too much in the trash of its disk. Nothing may leave the
-// trash early, so this is what keeps a tenant from filling the disk by deleting claims again and again. quota is
-// that of volumeapi.Request. The caller holds m.mu.
+// admit returns an error if the namespace of a new or growing volume has too much in the trash of its disk. Nothing
+// may leave the trash early, so this is what keeps a tenant from filling the disk by deleting claims again and again.
+// quota is that of volumeapi.Request. The caller holds m.mu.
 func (m *Manager) admit(p place, quota int64) error {
 	list, err := p.dir.trash()
 	if list = append(list, m.keptIn(p.dir)...); err != nil || len(list) == 0 {
@@ -48,10 +48,10 @@ func (m *Manager) admit(p place, quota int64) error {
 	why := share.excess(s, quota)
 	switch {
 	case why != "":
-		why = fmt.Sprintf("namespace %s gets no new volumes in %s, because it has %s", v.Namespace, p.dir, why)
+		why = fmt.Sprintf("namespace %s gets no new or larger volumes in %s, because it has %s", v.Namespace, p.dir, why)
 		m.refusals[v.Namespace] = refusal{why, time.Now()}
 		return volumeapi.Errorf(volumeapi.StatusTrashFull, "%s: wait until they expire, or have an administrator run `%s`", why, purgeCommand(v.Namespace))
-	case share.unmeasured > 1:
+	case share.unmeasured > 1, quota > 0 && share.unmeasured > 0 && share.volumes > 1:
 		return errMeasuring
 	}
 	return nil

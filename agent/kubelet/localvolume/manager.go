@@ -166,6 +166,11 @@ func (m *Manager) resize(p place, r volumeapi.Request) error {
 	if err := m.takeOutOfTrash(p); err != nil {
 		return err
 	}
+	if r.Expand {
+		if err := m.admit(p, r.Quota); err != nil {
+			return err
+		}
+	}
 	m.claim(p, r.Size, r.Record)
 	return m.limit(p.live(), r.Size)
 }

@@ -348,19 +348,28 @@ func TestSettleTime(t *testing.T) {
 func TestBudget(t *testing.T) {
 	n := newNode(t, Options{})
 	const quota = 1 << 20
+	spare := volumeapi.Request{Name: nameOf("shop", 4), Size: 1, Quota: quota}
+	n.create(spare, 1)
 	for i := range 2 {
 		must(t, n.delete(n.create(volumeapi.Request{Name: nameOf("shop", i), Quota: quota}, quota)))
 	}
 	third := volumeapi.Request{Name: nameOf("shop", 2), Quota: quota}
 	_, err := n.ensure(third)
 	wantError(t, "the third volume", err, volumeapi.StatusTrashFull, "skiff volume purge --all --namespace shop")
+	_, err = n.ensure(spare)
+	must(t, err)
+	spare.Size, spare.Exists, spare.Expand = quota, true, true
+	_, err = n.ensure(spare)
+	wantError(t, "an expansion", err, volumeapi.StatusTrashFull, "skiff volume purge --all --namespace shop")
 	n.create(volumeapi.Request{Name: nameOf("other", 3), Quota: quota}, 1)
 	i := n.inventory()
-	if len(i.Volumes) != 3 || !slices.ContainsFunc(i.Problems, func(p volumeapi.Problem) bool { return strings.Contains(p.What, "namespace shop gets no new volumes") }) {
+	if len(i.Volumes) != 4 || !slices.ContainsFunc(i.Problems, func(p volumeapi.Problem) bool { return strings.Contains(p.What, "namespace shop gets no new or larger") }) {
 		t.Errorf("inventory: %+v", i)
 	}
 	must(t, n.api.Purge(t.Context(), "box", n.place(nameOf("shop", 0)).trashed()))
 	n.create(third, 1)
+	_, err = n.ensure(spare)
+	must(t, err)
 }
 
 func TestDiskPressure(t *testing.T) {

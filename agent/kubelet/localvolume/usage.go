@@ -91,11 +91,11 @@ func (m *Manager) claimed(p place) (size int64, known bool) {
 	}
 	size = m.sizes[p.name] // the record cannot be updated on a full disk
 	r := p.record()
-	if r.Claim != nil {
-		size = max(size, r.Claim.Spec.Resources.Requests.Storage().Value())
-	}
-	if r.Volume != nil {
+	switch {
+	case r.Volume != nil: // the claim may request an expansion that was refused
 		size = max(size, r.Volume.Spec.Capacity.Storage().Value())
+	case r.Claim != nil:
+		size = max(size, r.Claim.Spec.Resources.Requests.Storage().Value())
 	}
 	return size, size > 0
 }

@@ -60,10 +60,12 @@ type Request struct {
 	// Exists means that the volume must exist already. Otherwise, a missing volume would be replaced by an
 	// empty one.
 	Exists bool `json:"exists,omitempty"`
+	// Expand means that the volume has a smaller size so far.
+	Expand bool `json:"expand,omitempty"`
 	// Source is the path of a volume on the same node whose files are copied into a new volume.
 	Source string `json:"source,omitempty"`
-	// Quota is the storage in bytes that the namespace may request, 0 for no limit. It gets no new volume
-	// while it has more than that in the trash.
+	// Quota is the storage in bytes that the namespace may request, 0 for no limit. It gets no new or larger
+	// volume while it has more than that in the trash.
 	Quota int64 `json:"quota,omitempty"`
 	Record
 }
@@ -72,8 +74,8 @@ type Request struct {
 type Response struct {
 	// Path is the volume's directory.
 	Path string `json:"path,omitempty"`
-	// Copying is true while the files are copied. The request must be repeated at least every minute, or
-	// the node gives up.
+	// Copying is true while the files are copied, or the trash is measured. The request must be repeated at
+	// least every minute, or the node gives up.
 	Copying bool `json:"copying,omitempty"`
 }
 

@@ -52,7 +52,7 @@ func (r *reconciler) reconcileClaim(ctx context.Context, key string) (reconcile.
 	case isWaiting(claim):
 		return r.provision(ctx, claim)
 	case mayGrow(claim):
-		return reconcile.Result{}, r.grow(ctx, claim)
+		return r.grow(ctx, claim)
 	}
 	return reconcile.Result{}, nil
 }
