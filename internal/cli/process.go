@@ -91,7 +91,7 @@ func resumeUpgrade(c *cli.Context, member *upgrade.Member) (stopped bool, err er
 	return member.Resume(c.Context, func(version string) {
 		_ = setUpLog(c, c.App.ErrWriter, slog.LevelDebug) // the flags have been validated
 		notify.status("trying " + version)
-		notify.watch(func() error { return nil })
+		notify.watch()
 	})
 }
 

@@ -59,6 +59,7 @@ func newReporter(c *cli.Context, dataDir string, as datadir.Role) (*reporter, er
 	}
 	r.state, r.config = publishState(dataDir, as), configOf(c)
 	r.config.publish(r.state)
+	r.notify.releaseBoot()
 	return r, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -17,7 +18,13 @@ type notifier struct {
 	stop   chan struct{}
 	wg     sync.WaitGroup
 	once   sync.Once
+	// healthy is that of ready, and nil before.
+	healthy  atomic.Pointer[func() error]
+	watching sync.Once
 }
+
+// bootPatience is how long a start may hold up the box's boot. It is systemd's default for TimeoutStartSec.
+const bootPatience = 90 * time.Second
 
 func newNotifier() *notifier {
 	return &notifier{stop: make(chan struct{}), notify: func(state string) error {
@@ -32,19 +39,45 @@ func (n *notifier) status(text string) { n.send("STATUS=" + text) }
 // ready reports a successful start. From then on it notifies the watchdog while healthy returns
 // nil; systemd restarts a process that stays unhealthy.
 func (n *notifier) ready(status string, healthy func() error) {
+	n.healthy.Store(&healthy)
 	n.send(daemon.SdNotifyReady + "\nSTATUS=" + status)
-	n.watch(healthy)
+	n.watch()
 }
 
-// watch notifies the watchdog while healthy returns nil.
-func (n *notifier) watch(healthy func() error) {
-	interval, err := daemon.SdWatchdogEnabled(false)
-	if err != nil {
-		slog.Warn("cannot read the interval of systemd's watchdog, which will not be notified", "err", err)
+// releaseBoot lets the box's boot continue after bootPatience, even if the start has not ended. A server
+// may wait for the others for days, and all units after multi-user.target would wait with it. The
+// status still says that it is starting.
+func (n *notifier) releaseBoot() {
+	n.wg.Go(func() {
+		select {
+		case <-n.stop:
+		case <-time.After(bootPatience):
+			if n.healthy.Load() == nil {
+				n.send(daemon.SdNotifyReady)
+				n.watch()
+			}
+		}
+	})
+}
+
+// watch notifies the watchdog while the process is healthy, which it always is before ready.
+func (n *notifier) watch() {
+	n.watching.Do(func() {
+		interval, err := daemon.SdWatchdogEnabled(false)
+		if err != nil {
+			slog.Warn("cannot read the interval of systemd's watchdog, which will not be notified", "err", err)
+		}
+		if interval > 0 {
+			n.wg.Go(func() { n.feed(interval, n.check) })
+		}
+	})
+}
+
+func (n *notifier) check() error {
+	if healthy := n.healthy.Load(); healthy != nil {
+		return (*healthy)()
 	}
-	if interval > 0 {
-		n.wg.Go(func() { n.feed(interval, healthy) })
-	}
+	return nil
 }
 
 // feed notifies the watchdog at half of its interval, as sd_watchdog_enabled(3) recommends.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -58,5 +59,37 @@ func TestReadyWithoutWatchdog(t *testing.T) {
 	n.close()
 	if len(sent) != 1 || !strings.HasPrefix(sent[0], "READY=1\n") {
 		t.Errorf("sent %q", sent)
+	}
+}
+
+// TestReleaseBoot checks that a long start does not hold up the boot, and that the watchdog does not end it.
+func TestReleaseBoot(t *testing.T) {
+	t.Setenv("WATCHDOG_USEC", "60000000")
+	t.Setenv("WATCHDOG_PID", "")
+	for took, want := range map[time.Duration]string{
+		time.Second:       `1s "READY=1\nSTATUS=serving"`,
+		160 * time.Second: `1m30s "READY=1", 1m30s "WATCHDOG=1", 2m0s "WATCHDOG=1", 2m30s "WATCHDOG=1", 2m40s "READY=1\nSTATUS=serving"`,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			sent, begin := make(chan string, 1000), time.Now()
+			n := newNotifier()
+			n.notify = func(state string) error {
+				sent <- fmt.Sprintf("%s %q", time.Since(begin), state)
+				return nil
+			}
+			n.releaseBoot()
+			time.Sleep(took)
+			n.ready("serving", func() error { return errors.New("the store does not answer") })
+			time.Sleep(5 * time.Minute)
+			n.close()
+			close(sent)
+			var got []string
+			for message := range sent {
+				got = append(got, message)
+			}
+			if got := strings.Join(got, ", "); got != want {
+				t.Errorf("after a start of %s: sent %s, want %s", took, got, want)
+			}
+		})
 	}
 }
