@@ -135,6 +135,9 @@ func (o *nodeObject) isDeleted() bool {
 	return o.deleted
 }
 
+// NodeDeleted reports whether the Node object was deleted since the start, and does not exist again.
+func (k *Kubelet) NodeDeleted() bool { return k.node.isDeleted() }
+
 // acceptLocked reports whether n is the node's current object, and not a late event about the
 // deleted one.
 func (o *nodeObject) acceptLocked(n *corev1.Node) bool {

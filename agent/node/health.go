@@ -51,5 +51,17 @@ func (n *Node) Problems() []health.Problem {
 	if n == nil {
 		return nil
 	}
-	return slices.Concat(n.runtimeProblems(), n.proxy.Problems(), n.networkProblems())
+	return slices.Concat(n.registrationProblems(), n.runtimeProblems(), n.proxy.Problems(), n.networkProblems())
+}
+
+// registrationProblems matters for servers, which stay in the cluster without their Node.
+func (n *Node) registrationProblems() []health.Problem {
+	n.mu.Lock()
+	k := n.kubelet
+	n.mu.Unlock()
+	if k == nil || !k.NodeDeleted() {
+		return nil
+	}
+	return []health.Problem{health.Critical.Problem("NodeDeleted", "its Node object was deleted, so it runs no pods",
+		"restart skiff there to bring it back; if it should run none, set disable-agent first")}
 }
