@@ -91,9 +91,11 @@ test-long: root build ## the long forms of tests that make test runs, and tests 
 	E2E_RENEWAL=1 SKIFF_DAMAGE=. go test -count=1 -v -timeout 60m -run 'Test(BehindNAT|DamagedFiles|LifeOfABox)$$' ./test/e2e ./test/install/systems
 	SKIFF_BINARY=$(CURDIR)/bin/skiff go test -C test/conformance -count=1 -v ./results ./cloud
 
+# TestReassignedAddresses is left to `make test`: hashicorp/raft reads a follower's ID without its lock while the address
+# changes (https://github.com/hashicorp/raft/issues/681). The ID stays the same.
 .PHONY: test-race
 test-race: ## test the packages with the most shared memory under the race detector
-	ETCD_BINARY=$$(scripts/etcd) CGO_ENABLED=1 go test -race -vet=off -v -timeout 30m ./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
+	ETCD_BINARY=$$(scripts/etcd) CGO_ENABLED=1 go test -race -vet=off -v -timeout 30m -skip TestReassignedAddresses ./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
 
 .PHONY: test-crash
 test-crash: ## kill the store 200 times, and simulate 200 power failures
