@@ -27,8 +27,8 @@ import (
 type threeStores struct {
 	name string
 	put  put
-	// written returns the number of bytes that all three have written to disk.
-	written func() int
+	// host is one of the three. They have their files on the same disk.
+	host *host.Host
 }
 
 // BenchmarkServers measures the stores of three servers, Skiff's and etcd, and the cost of three
@@ -65,7 +65,8 @@ func measureThree(b *testing.B, s threeStores, t *compare.Table) {
 	value := string(make([]byte, 512))
 	for _, clients := range load.Clients {
 		var puts atomic.Int64
-		before := s.written()
+		s.host.SyncDisk()
+		before := s.host.DiskWrites() // a process is charged for a whole folio when it changes one block
 		err := load.Throughput{Rival: s.name, Group: group, Into: t}.Measure(b.Context(), clients, func(ctx context.Context, client, turn int) error {
 			puts.Add(1)
 			return s.put(ctx, fmt.Sprintf("configmaps/ns%d/%d", client, turn%1000), value)
@@ -73,7 +74,7 @@ func measureThree(b *testing.B, s threeStores, t *compare.Table) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		each := float64(s.written()-before) / 3 / float64(puts.Load()) / 1024
+		each := float64(s.host.DiskWrites().Since(before).Bytes) / 3 / float64(puts.Load()) / 1024
 		t.Add(s.name, compare.Series{Group: group, Name: "written to each disk per write", Unit: "KiB", Of: "clients"}, clients, each)
 	}
 }
@@ -106,9 +107,10 @@ func openThree(b *testing.B) threeStores {
 	lan := host.NewNetwork(b)
 	var first *raftstore.Store
 	var seeds []string
+	var h *host.Host
 	for i := range 3 {
-		h := host.New(b, host.Config{Network: lan})
-		cfg := raftstore.Config{Dir: b.TempDir(), NodeID: fmt.Sprint("s", i), Network: overHost{listenOn(b, h), h}, Seeds: seeds}
+		h = host.New(b, host.Config{Network: lan})
+		cfg := raftstore.Config{Dir: filepath.Join(h.Dir, "store"), NodeID: fmt.Sprint("s", i), Network: overHost{listenOn(b, h), h}, Seeds: seeds}
 		if first != nil {
 			cfg.Cluster = first.Cluster()
 		}
@@ -139,7 +141,7 @@ func openThree(b *testing.B) threeStores {
 			_, err := first.Txn(ctx, store.Op{Key: key, Value: []byte(value), Expect: store.AnyRevision})
 			return err
 		},
-		written: func() int { return written(b, os.Getpid()) },
+		host: h,
 	}
 }
 
@@ -153,7 +155,6 @@ func startThreeEtcds(b *testing.B, path string) threeStores {
 		hosts = append(hosts, h)
 		members = append(members, fmt.Sprintf("s%d=http://%s:2380", i, h.Addr))
 	}
-	var pids []int
 	for i, h := range hosts {
 		client, peer := fmt.Sprintf("http://%s:2379", h.Addr), fmt.Sprintf("http://%s:2380", h.Addr)
 		cmd := h.Command(context.Background(), path, "--name", fmt.Sprint("s", i), "--data-dir", filepath.Join(h.Dir, "etcd"), "--log-level", "error",
@@ -167,7 +168,6 @@ func startThreeEtcds(b *testing.B, path string) threeStores {
 			_ = cmd.Process.Signal(syscall.SIGTERM) // it may have exited
 			_ = cmd.Wait()                          // it can fail without the others
 		})
-		pids = append(pids, cmd.Process.Pid)
 	}
 	client := clientOfLeader(b, hosts)
 	return threeStores{
@@ -176,12 +176,7 @@ func startThreeEtcds(b *testing.B, path string) threeStores {
 			_, err := client.Put(ctx, key, value)
 			return err
 		},
-		written: func() (sum int) {
-			for _, pid := range pids {
-				sum += written(b, pid)
-			}
-			return sum
-		},
+		host: hosts[0],
 	}
 }
 

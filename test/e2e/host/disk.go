@@ -24,8 +24,8 @@ func (w DiskWrites) Since(before DiskWrites) DiskWrites {
 	return DiskWrites{w.Bytes - before.Bytes, w.Flushes - before.Flushes}
 }
 
-// DiskWrites returns the totals of the disk of a host with a Config.FileSystem. What is only in the page cache does
-// not count yet, see SyncDisk.
+// DiskWrites returns the totals of a host's disk, which without a Config.FileSystem is the machine's. What is only
+// in the page cache does not count yet, see SyncDisk.
 func (h *Host) DiskWrites() DiskWrites {
 	h.t.Helper()
 	var st unix.Stat_t
