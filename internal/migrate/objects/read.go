@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"sync"
@@ -96,8 +97,8 @@ func Read(ctx context.Context, config *rest.Config, options ReadOptions) (*Listi
 	if i := slices.IndexFunc(found, isVolume); i >= 0 {
 		err = r.readAll(ctx, found[i])
 	}
-	slices.SortFunc(r.Objects, func(a, b Object) int { return a.compare(b.Ref) })
-	slices.SortFunc(r.Unread, func(a, b Note) int { return a.compare(b.Ref) })
+	sort.Slice(r.Objects, func(i, j int) bool { return r.Objects[i].compare(r.Objects[j].Ref) < 0 })
+	sort.Slice(r.Unread, func(i, j int) bool { return r.Unread[i].compare(r.Unread[j].Ref) < 0 })
 	return &r.Listing, err
 }
 

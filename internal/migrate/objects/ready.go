@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sort"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -73,7 +74,7 @@ func Ready(objects []Object) (ready []Workload) {
 	for ref, on := range nodes {
 		ready = append(ready, Workload{ref, len(on), on})
 	}
-	slices.SortFunc(ready, func(a, b Workload) int { return a.compare(b.Ref) })
+	sort.Slice(ready, func(i, j int) bool { return ready[i].compare(ready[j].Ref) < 0 })
 	return ready
 }
 
