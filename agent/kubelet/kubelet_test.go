@@ -210,6 +210,11 @@ func testAPI(t *testing.T, ctx context.Context, base string, cert tls.Certificat
 	if code, body := get("/containerLogs/default/nope/main"); code != http.StatusNotFound {
 		t.Errorf("log of a missing pod = %d %s, want 404", code, body)
 	}
+	for range 1001 { // the runtime keeps 1,000 streams that were not opened
+		if code, body := get("/exec/default/web/main?command=true&output=1"); code == http.StatusOK || strings.Contains(body, "in-flight") {
+			t.Fatalf("exec without an upgrade = %d %s", code, body)
+		}
+	}
 	anonymous := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	if resp, err := anonymous.Get(base + "/pods"); err != nil || resp.StatusCode != http.StatusUnauthorized {
 		t.Errorf("GET /pods without a certificate = %v, %v, want 401", resp, err)

@@ -67,17 +67,21 @@ func (r *runtimeService) Attach(ctx context.Context, req *runtimeapi.AttachReque
 			http.NotFound(w, q)
 			return
 		}
-		if !r.d.attachments.add(req.ContainerId, 1) {
-			http.Error(w, fmt.Sprintf("%d clients are attached to the container already, or wait for it to read their input", maxAttached), http.StatusTooManyRequests)
-			return
+		if q.Header.Get("Upgrade") != "" { // other requests only use up the token
+			if !r.d.attachments.add(req.ContainerId, 1) {
+				http.Error(w, fmt.Sprintf("%d clients are attached to the container already, or wait for it to read their input", maxAttached), http.StatusTooManyRequests)
+				return
+			}
+			defer r.d.attachments.add(req.ContainerId, -1)
 		}
-		defer r.d.attachments.add(req.ContainerId, -1)
 		r.d.services.streams.ServeHTTP(w, q.WithContext(attached))
 	})}
 	go server.Serve(l) // until it is closed
 	context.AfterFunc(ctx, func() {
-		server.Close()
-		time.AfterFunc(detachDelay, detach)
+		time.AfterFunc(detachDelay, func() {
+			server.Close()
+			detach()
+		})
 	})
 	address.Host = l.Addr().String()
 	return &runtimeapi.AttachResponse{Url: address.String()}, nil

@@ -34,6 +34,9 @@ func stepAttach(t *testing.T, b *box) {
 		transport, upgrader, _ := spdy.RoundTripperFor(&rest.Config{}) // only fails for TLS
 		conn, _, err := spdy.NewDialer(upgrader, &http.Client{Transport: transport}, "POST", address).Dial("v4.channel.k8s.io")
 		if err != nil {
+			if resp, err := http.Get(resp.Url); err == nil { // uses up the token, as the kubelet does
+				resp.Body.Close()
+			}
 			cancel()
 			return nil, err
 		}

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"os"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -34,6 +36,8 @@ const (
 	// maxPings is the maximum number of pings that are held back. Clients send one at a time.
 	// Further pings are dropped.
 	maxPings = 64
+	// lingerTime is how long the runtime can still write to a connection that was closed.
+	lingerTime = 5 * time.Second
 )
 
 // pingStart is the start of a SPDY/3.1 PING frame, which contains an ID of four bytes.
@@ -61,7 +65,7 @@ type spdyConn struct {
 func (s *spdyConn) Write(p []byte) (int, error) {
 	passed, pings := s.split(p)
 	if len(passed) > 0 {
-		if _, err := s.tcp.Write(passed); errors.Is(err, net.ErrClosed) {
+		if _, err := s.tcp.Write(passed); errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) {
 			return 0, err
 		}
 	}
@@ -72,6 +76,14 @@ func (s *spdyConn) Write(p []byte) (int, error) {
 		s.ping()
 	}
 	return len(p), nil
+}
+
+// Close implements net.Conn. It lets the runtime reply to the streams that the client has just opened. If
+// that fails, its writes to them block forever, and with them the output and the exit of a container.
+func (s *spdyConn) Close() error {
+	time.AfterFunc(lingerTime, func() { s.tcp.Close() })
+	_ = s.tcp.CloseWrite() // the runtime may have reset the connection
+	return s.tcp.SetDeadline(time.Now())
 }
 
 // Read implements net.Conn.

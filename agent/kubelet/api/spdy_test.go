@@ -160,3 +160,36 @@ func TestInputAfterEnd(t *testing.T) {
 		t.Error("wrote to a closed connection")
 	}
 }
+
+// TestLinger checks that the runtime sees the end of a closed connection, and can still reply.
+func TestLinger(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	conn, err := runtimeTransport.DialContext(t.Context(), "tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	runtime, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer runtime.Close()
+	conn.Close()
+	if _, err := conn.Read(make([]byte, 1)); err == nil {
+		t.Error("a read after Close has succeeded")
+	}
+	if _, err := conn.Write([]byte("GET")); err == nil {
+		t.Error("a write after Close has succeeded")
+	}
+	if _, err := io.ReadAll(runtime); err != nil {
+		t.Fatal(err)
+	}
+	for range 3 { // the first write to a closed socket succeeds in any case
+		if _, err := runtime.Write([]byte("reply")); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

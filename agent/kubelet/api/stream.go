@@ -1,11 +1,13 @@
 package api
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -111,12 +113,27 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, address string, 
 	if !ok {
 		return
 	}
+	defer spend(r.Context(), location)
 	h := s.upgradeProxy(r, location)
 	if wsstream.IsWebSocketRequestWithStreamCloseProtocol(r) {
 		h = streams.NewStreamTranslatorHandler(location, runtimeTransport, 0, streams.Options{Stdin: o.stdin, Stdout: o.stdout, Stderr: o.stderr, Tty: o.tty})
 	}
 	h.ServeHTTP(w, r)
 }
+
+// spend uses up the URL of a stream, in case the client has not. The runtime keeps unused ones for a
+// minute, and with a thousand of them refuses all streams on the node.
+func spend(ctx context.Context, location *url.URL) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	req := &http.Request{Method: http.MethodGet, URL: location, Header: http.Header{}, Close: true}
+	if resp, err := plainTransport.RoundTrip(req.WithContext(ctx)); err == nil { // otherwise, it expires
+		resp.Body.Close()
+	}
+}
+
+// plainTransport connects to the runtime's streaming server without a proxy.
+var plainTransport = new(http.Transport)
 
 // upgradeProxy returns a handler that forwards a stream unchanged.
 func (s *Server) upgradeProxy(r *http.Request, location *url.URL) http.Handler {
@@ -158,6 +175,7 @@ func (s *Server) portForward(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
+	defer spend(r.Context(), location)
 	h := s.upgradeProxy(r, location)
 	if tunnel {
 		h = streams.NewTunnelingHandler(h)
