@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"time"
 
 	"golang.org/x/sys/unix"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/component-helpers/storage/volume"
 
 	"skiff/internal/printable"
 	"skiff/internal/protocol/volumeapi"
@@ -27,12 +30,12 @@ type refusal struct {
 	at  time.Time
 }
 
-// admit returns an error if the namespace of a new or growing volume has too much in the trash of its disk. Nothing
-// may leave the trash early, so this is what keeps a tenant from filling the disk by deleting claims again and again.
-// quota is that of volumeapi.Request. The caller holds m.mu.
-func (m *Manager) admit(p place, quota int64) error {
+// admit returns an error if the namespace of a new or growing volume has too much on its disk that its quota does not
+// count. Nothing may leave the trash early, so this is what keeps a tenant from filling the disk by deleting claims
+// again and again. The caller holds m.mu.
+func (m *Manager) admit(p place, r volumeapi.Request) error {
 	list, err := p.dir.trash()
-	if list = append(list, m.keptIn(p.dir)...); err != nil || len(list) == 0 {
+	if list = append(list, m.keptIn(p.dir)...); err != nil || len(list) == 0 && (r.Quota == 0 || !exists(string(p.dir))) {
 		return err
 	}
 	s, err := p.dir.space()
@@ -40,21 +43,54 @@ func (m *Manager) admit(p place, quota int64) error {
 		return err
 	}
 	v, _ := parseName(p.name)
+	if r.Claim != nil { // a volume keeps its name when it is undeleted into another namespace
+		v.Namespace = r.Claim.Namespace
+	}
 	maps.DeleteFunc(m.refusals, func(ns string, r refusal) bool { return ns == v.Namespace || time.Since(r.at) > refusalAge })
 	share := shareOf(v.Namespace, list)
 	if share.volumes > 0 {
 		m.requestRecount(v.Namespace)
 	}
-	why := share.excess(s, quota)
-	switch {
-	case why != "":
-		why = fmt.Sprintf("namespace %s gets no new or larger volumes in %s, because it has %s", v.Namespace, p.dir, why)
-		m.refusals[v.Namespace] = refusal{why, time.Now()}
-		return volumeapi.Errorf(volumeapi.StatusTrashFull, "%s: wait until they expire, or have an administrator run `%s`", why, purgeCommand(v.Namespace))
-	case share.unmeasured > 1, quota > 0 && share.unmeasured > 0 && share.volumes > 1:
+	refused := fmt.Sprintf("namespace %s gets no new or larger volumes in %s, because it has ", v.Namespace, p.dir)
+	if why := share.excess(s, r.Quota); why != "" {
+		m.refusals[v.Namespace] = refusal{refused + why, time.Now()}
+		return volumeapi.Errorf(volumeapi.StatusTrashFull, "%s: wait until they expire, or have an administrator run `%s`", refused+why, purgeCommand(v.Namespace))
+	}
+	if share.unmeasured > 1 || r.Quota > 0 && share.unmeasured > 0 && share.volumes > 1 {
 		return errMeasuring
 	}
+	if r.Quota == 0 {
+		return nil
+	}
+	if others := m.granted(p, v.Namespace, classOf(r.Record)); others > 0 && r.Size-r.Quota > r.Quota-others-min(share.bytes, r.Quota) {
+		return volumeapi.Errorf(volumeapi.StatusTrashFull, "%s%s there in other volumes, some of which its quota does not count: have an administrator look at `skiff volume list`", refused, printable.Bytes(others))
+	}
 	return nil
+}
+
+// granted returns the sizes of a namespace's other volumes of a class in the directory of p, and of the copies that
+// are being made there. They can exceed its quota, because a tenant can take a claim from its volume, or make it
+// smaller. Those that an administrator retains do not count. The caller holds m.mu.
+func (m *Manager) granted(p place, namespace, class string) (sum int64) {
+	places, _ := p.dir.list("", "") // the inventory reports errors
+	for path := range m.clones {
+		places = append(places, placeOf(path))
+	}
+	for _, other := range places {
+		r := other.record()
+		retained := r.Volume != nil && r.Volume.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain
+		if other != p && other.dir == p.dir && r.Claim != nil && r.Claim.Namespace == namespace && classOf(r.Record) == class && !retained {
+			sum += min(m.sizeOf(other, r), math.MaxInt64-sum)
+		}
+	}
+	return sum
+}
+
+func classOf(r volumeapi.Record) string {
+	if r.Claim == nil {
+		return ""
+	}
+	return volume.GetPersistentVolumeClaimClass(r.Claim)
 }
 
 func purgeCommand(namespace string) string {

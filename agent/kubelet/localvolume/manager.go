@@ -145,7 +145,7 @@ func (m *Manager) ensure(r volumeapi.Request) (place, *clone, error) {
 		c.giveUp.Reset(cloneTimeout)
 		return p, c, nil
 	}
-	if err := m.admit(p, r.Quota); err != nil {
+	if err := m.admit(p, r); err != nil {
 		return p, nil, err
 	}
 	if r.Source != "" {
@@ -167,7 +167,7 @@ func (m *Manager) resize(p place, r volumeapi.Request) error {
 		return err
 	}
 	if r.Expand {
-		if err := m.admit(p, r.Quota); err != nil {
+		if err := m.admit(p, r); err != nil {
 			return err
 		}
 	}

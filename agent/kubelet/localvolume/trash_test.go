@@ -12,6 +12,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/files/diskusage"
@@ -370,6 +371,25 @@ func TestBudget(t *testing.T) {
 	n.create(third, 1)
 	_, err = n.ensure(spare)
 	must(t, err)
+}
+
+// TestVolumesWithoutClaims has a tenant make room in its quota while its volumes stay.
+func TestVolumesWithoutClaims(t *testing.T) {
+	n := newNode(t, Options{})
+	const quota = 1 << 20
+	request := func(namespace, class string, i int) volumeapi.Request {
+		claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: namespace}, Spec: corev1.PersistentVolumeClaimSpec{
+			StorageClassName: &class, Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Mi")}},
+		}}
+		return volumeapi.Request{Name: nameOf(namespace, i), Size: quota, Quota: quota, Record: volumeapi.Record{Claim: claim}}
+	}
+	retained := request("shop", "local", 0)
+	retained.Volume = &corev1.PersistentVolume{Spec: corev1.PersistentVolumeSpec{PersistentVolumeReclaimPolicy: corev1.PersistentVolumeReclaimRetain}}
+	for _, r := range []volumeapi.Request{retained, request("other", "local", 1), request("shop", "large", 2), request("shop", "local", 3), request("shop", "local", 4)} {
+		n.create(r, 1)
+	}
+	_, err := n.ensure(request("shop", "local", 5))
+	wantError(t, "the third volume", err, volumeapi.StatusTrashFull, "it has 2.0 MiB there in other volumes")
 }
 
 func TestDiskPressure(t *testing.T) {

@@ -89,15 +89,20 @@ func (m *Manager) claimed(p place) (size int64, known bool) {
 	if _, ok := m.kept[p]; ok {
 		return 0, true
 	}
-	size = m.sizes[p.name] // the record cannot be updated on a full disk
-	r := p.record()
+	size = m.sizeOf(p, p.record())
+	return size, size > 0
+}
+
+// sizeOf returns the size in bytes that a volume with this record was given, 0 if that is unknown. The caller holds m.mu.
+func (m *Manager) sizeOf(p place, r record) int64 {
+	size := m.sizes[p.name] // the record cannot be updated on a full disk
 	switch {
 	case r.Volume != nil: // the claim may request an expansion that was refused
 		size = max(size, r.Volume.Spec.Capacity.Storage().Value())
 	case r.Claim != nil:
 		size = max(size, r.Claim.Spec.Resources.Requests.Storage().Value())
 	}
-	return size, size > 0
+	return size
 }
 
 // Hold keeps further pods from writing to a volume until it fits its claim again. It changes none of its files.

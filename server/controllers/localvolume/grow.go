@@ -36,7 +36,7 @@ func (r *reconciler) grow(ctx context.Context, claim *corev1.PersistentVolumeCla
 		err = fmt.Errorf("node %s no longer exists", volumeapi.HostnameOf(pv))
 	default:
 		resp, err = r.api.Ensure(ctx, node.Name, volumeapi.Request{
-			Parent: filepath.Dir(path), Name: filepath.Base(path), Size: want.Value(), Exists: true,
+			Parent: filepath.Dir(path), Name: filepath.Base(path), Size: pv.Spec.Capacity.Storage().Value(), Exists: true,
 			Expand: expand, Quota: r.quota(claim.Namespace, pv.Spec.StorageClassName), Record: volumeapi.RecordOf(claim, pv),
 		})
 	}
@@ -54,7 +54,7 @@ func (r *reconciler) grow(ctx context.Context, claim *corev1.PersistentVolumeCla
 	return reconcile.Result{}, r.recordSize(ctx, claim, pv, expand)
 }
 
-// recordSize publishes that a claim has the size that it requests. expanded is true if pv has changes that are not stored.
+// recordSize publishes the size of a claim's volume. expanded is true if pv has changes that are not stored.
 func (r *reconciler) recordSize(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume, expanded bool) error {
 	if expanded {
 		if _, err := r.client.CoreV1().PersistentVolumes().Update(ctx, pv, metav1.UpdateOptions{}); err != nil {
@@ -62,7 +62,7 @@ func (r *reconciler) recordSize(ctx context.Context, claim *corev1.PersistentVol
 		}
 	}
 	claim = claim.DeepCopy()
-	claim.Status.Capacity = corev1.ResourceList{corev1.ResourceStorage: *claim.Spec.Resources.Requests.Storage()}
+	claim.Status.Capacity = corev1.ResourceList{corev1.ResourceStorage: *pv.Spec.Capacity.Storage()}
 	if _, err := r.client.CoreV1().PersistentVolumeClaims(claim.Namespace).UpdateStatus(ctx, claim, metav1.UpdateOptions{}); err != nil {
 		return fmt.Errorf("update the size of PVC %s: %w", reconcile.Key(claim), err)
 	}

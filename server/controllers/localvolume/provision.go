@@ -162,6 +162,9 @@ func (r *reconciler) selectedNode(ctx context.Context, claim *corev1.PersistentV
 func (r *reconciler) quota(namespace, class string) (least int64) {
 	quotas, _ := r.quotas.ResourceQuotas(namespace).List(labels.Everything()) // a cache, which never fails
 	for _, q := range quotas {
+		if q.Spec.ScopeSelector != nil || len(q.Spec.Scopes) > 0 { // it does not apply to all claims
+			continue
+		}
 		for _, name := range []corev1.ResourceName{corev1.ResourceRequestsStorage, corev1.ResourceName(class + ".storageclass.storage.k8s.io/requests.storage")} {
 			if hard, ok := q.Spec.Hard[name]; ok && (least == 0 || hard.Value() < least) {
 				least = hard.Value()
