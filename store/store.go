@@ -50,6 +50,8 @@ type ListOptions struct {
 	// MaxBytes ends a list after the item with which the total size of the values reaches it, 0 for
 	// no limit. Encrypted values count with their encrypted size.
 	MaxBytes int
+	// Afford, if not nil, gets that total after each item. If it returns false, the list ends as it does with MaxBytes.
+	Afford func(bytes int) bool
 	// Filter, if not nil, excludes the items for which it returns false. It is called before an
 	// item is copied, and must not keep key and value.
 	Filter func(key string, value []byte, revision int64) bool

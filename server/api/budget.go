@@ -149,13 +149,25 @@ func (r *reservation) addOrAlone(n int64) bool {
 	return true
 }
 
-// resize changes the reservation to n bytes.
+// follow returns a function for store.ListOptions.Afford that makes the reservation grow with a list, and sets refused
+// if it cannot. What a selector matches, or what was added since the last list, only shows while it is read.
+func (r *reservation) follow(refused *bool) func(bytes int) bool {
+	if r.budget == nil {
+		return nil
+	}
+	return func(bytes int) bool {
+		*refused = *refused || !r.addOrAlone(int64(bytes)-r.bytes)
+		return !*refused
+	}
+}
+
+// resize changes the reservation to n bytes, as addOrAlone does.
 func (r *reservation) resize(n int64) bool {
 	if n < r.bytes {
 		r.budget.release(r.user, r.bytes-n)
 		r.bytes = n
 	}
-	return r.add(n - r.bytes)
+	return r.addOrAlone(n - r.bytes)
 }
 
 // release releases the whole reservation.

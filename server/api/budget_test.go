@@ -1,12 +1,14 @@
 package api_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,8 +18,10 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/kubernetes"
 
+	"skiff/internal/chans"
 	"skiff/internal/kube/apiclient"
 	"skiff/server/api"
+	"skiff/store"
 	"skiff/store/mvcc"
 )
 
@@ -58,6 +62,54 @@ func TestWatchesTakeMemory(t *testing.T) {
 	}
 }
 
+// listMeter records the size in bytes of the largest list that was read from a store.
+type listMeter struct {
+	store.Store
+	most *atomic.Int64
+}
+
+func (m listMeter) List(ctx context.Context, prefix string, opts store.ListOptions) (store.ListResult, error) {
+	list, err := m.Store.List(ctx, prefix, opts)
+	var size int64
+	for _, item := range list.Items {
+		size += int64(len(item.Value))
+	}
+	m.most.Store(max(m.most.Load(), size))
+	return list, err
+}
+
+// TestListsTakeMemory checks that a user gets one list of any size at a time, and that further ones are refused before they are read.
+func TestListsTakeMemory(t *testing.T) {
+	var most atomic.Int64
+	f := newFixture(t, func(c *api.Config) {
+		c.MaxMemory = 8 << 20
+		c.Authenticator = authenticator.RequestFunc(bearer)
+		c.Store = listMeter{c.Store, &most}
+	})
+	for i := range 40 {
+		body := fmt.Sprintf(`{"metadata":{"name":"m%d","labels":{"a":"b"}},"data":{"a":%q}}`, i, strings.Repeat("a", 200_000))
+		if code, answer := do(t, f, http.MethodPost, maps, body, "Authorization", "Bearer admin", "Content-Type", "application/json"); code != http.StatusCreated {
+			t.Fatalf("%d %.200s", code, answer)
+		}
+	}
+	if code, body := do(t, f, http.MethodGet, maps+"?labelSelector=a", "", "Authorization", "Bearer alone"); code != http.StatusOK {
+		t.Fatalf("the only list of a user: %d %.200s", code, body)
+	}
+	// A list that is not read stays in memory.
+	stuck := &silent{header: http.Header{}, reset: make(chan struct{}), writing: make(chan struct{}, 1)}
+	req := httptest.NewRequest(http.MethodGet, maps+"?labelSelector=a", nil)
+	req.Header.Set("Authorization", "Bearer u")
+	go f.http.Config.Handler.ServeHTTP(stuck, req)
+	defer stuck.SetWriteDeadline(time.Unix(1, 0))
+	<-stuck.writing
+	for _, query := range []string{"", "&limit=500", "&watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"} {
+		most.Store(0)
+		if resp := begin(t, f, maps+"?labelSelector=a"+query, "u"); resp.StatusCode != http.StatusTooManyRequests || most.Load() > 300_000 {
+			t.Errorf("another list with %q: %s, after reading %d bytes", query, resp.Status, most.Load())
+		}
+	}
+}
+
 // begin opens a stream as the user.
 func begin(t *testing.T, f *fixture, path, name string) *http.Response {
 	t.Helper()
@@ -78,12 +130,15 @@ func begin(t *testing.T, f *fixture, path, name string) *http.Response {
 type silent struct {
 	header http.Header
 	reset  chan struct{}
+	// writing, if not nil, is notified of writes.
+	writing chan struct{}
 }
 
 func (s *silent) Header() http.Header { return s.header }
 func (s *silent) WriteHeader(int)     {}
 
 func (s *silent) Write([]byte) (int, error) {
+	chans.Notify(s.writing)
 	<-s.reset
 	return 0, io.ErrClosedPipe
 }
@@ -109,7 +164,7 @@ func TestSilentWatcher(t *testing.T) {
 			t.Fatal(err)
 		}
 		start := time.Now()
-		srv.ServeHTTP(&silent{http.Header{}, make(chan struct{})}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, maps+"?watch=1", nil))
+		srv.ServeHTTP(&silent{header: http.Header{}, reset: make(chan struct{})}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, maps+"?watch=1", nil))
 		if took := time.Since(start); took != 2*time.Minute {
 			t.Errorf("the watch ended after %v", took)
 		}

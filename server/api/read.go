@@ -57,9 +57,14 @@ func (c *call) list() error {
 		defer func() { buffer.release(size) }()
 		read.Buffer = *buffer
 	}
+	var refused bool
+	read.Afford = c.transient.follow(&refused)
 	list, err := c.endpoint.store.List(c.ctx, read)
 	if err != nil {
 		return err
+	}
+	if refused {
+		return c.tooMany()
 	}
 	for i := range list.Items {
 		size += int64(len(list.Items[i].Value))

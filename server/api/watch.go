@@ -78,18 +78,19 @@ func (c *call) openEvents(ctx context.Context, s *stream, opts *listOptions) (er
 	if initial && c.endpoint.res.Heavy {
 		c.spike()
 	}
+	var refused bool
 	s.events, err = c.endpoint.store.Watch(ctx, registry.WatchOptions{
 		Namespace: c.info.Namespace, Selector: opts.selector, ResourceVersion: opts.ResourceVersion,
-		SendInitialEvents: initial, Bookmarks: opts.AllowWatchBookmarks, Quiet: c.isOwnInformer(opts),
+		SendInitialEvents: initial, Bookmarks: opts.AllowWatchBookmarks, Quiet: c.isOwnInformer(opts), Afford: c.transient.follow(&refused),
 	})
 	if err != nil || !initial {
 		return err
 	}
 	size, largest := s.events.Initial()
-	if whole {
+	if whole && !refused {
 		listed.Store(size)
 	}
-	if !c.transient.resize(size + eventCopies*largest) {
+	if refused || !c.transient.resize(size+eventCopies*largest) {
 		s.events.Close()
 		return c.tooMany()
 	}

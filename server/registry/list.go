@@ -28,6 +28,8 @@ type ListOptions struct {
 	Continue        string
 	// Buffer is that of store.ListOptions. The list is only valid until the caller uses it again.
 	Buffer []byte
+	// Afford is that of store.ListOptions. Once it has returned false, the list is incomplete.
+	Afford func(bytes int) bool
 }
 
 // List is a list of encoded objects.
@@ -206,7 +208,7 @@ func (s *Store) collect(ctx context.Context, prefix, from string, opts ListOptio
 		return s.collectThenFilter(ctx, prefix, from, opts, sel, read)
 	}
 	var broken error
-	ask := store.ListOptions{ReadOptions: read, From: from, Limit: int(opts.Limit), Field: s.indexedField(sel), Lean: true}
+	ask := store.ListOptions{ReadOptions: read, From: from, Limit: int(opts.Limit), Field: s.indexedField(sel), Lean: true, Afford: opts.Afford}
 	if s.res.Codec == nil { // a conversion may keep its input
 		ask.Buffer = opts.Buffer
 	}

@@ -25,6 +25,8 @@ type WatchOptions struct {
 	Bookmarks bool
 	// Quiet leaves out the periodic ones, which only help a client that has to resume its watch.
 	Quiet bool
+	// Afford is that of ListOptions, for the initial events.
+	Afford func(bytes int) bool
 }
 
 // WatchEvent is one event of a watch. View is nil for bookmarks.
@@ -63,7 +65,7 @@ func (s *Store) Watch(ctx context.Context, opts WatchOptions) (*Watch, error) {
 	namespace := opts.Namespace
 	w := &Watch{s: s, sel: opts.Selector.narrow(s, &namespace), bookmarks: opts.Bookmarks, listing: opts.SendInitialEvents}
 	if w.listing {
-		list, err := s.List(ctx, ListOptions{Namespace: opts.Namespace, Selector: opts.Selector, ResourceVersion: opts.ResourceVersion, Match: "NotOlderThan"})
+		list, err := s.List(ctx, ListOptions{Namespace: opts.Namespace, Selector: opts.Selector, ResourceVersion: opts.ResourceVersion, Match: "NotOlderThan", Afford: opts.Afford})
 		if err != nil {
 			return nil, err
 		}

@@ -53,7 +53,7 @@ func (s *State) List(prefix string, opts store.ListOptions) (store.ListResult, e
 		at = opts.Revision
 	}
 	from := max(prefix, opts.From)
-	c := collector{limit: opts.Limit, maxBytes: opts.MaxBytes, filter: opts.Filter, lean: opts.Lean, undo: undo, arena: arena{buf: opts.Buffer[:0]}}
+	c := collector{limit: opts.Limit, maxBytes: opts.MaxBytes, afford: opts.Afford, filter: opts.Filter, lean: opts.Lean, undo: undo, arena: arena{buf: opts.Buffer[:0]}}
 	for len(c.undo) > 0 && c.undo[0].Key < from {
 		c.undo = c.undo[1:]
 	}
@@ -82,6 +82,7 @@ func (s *State) Count(prefix string) (int64, error) {
 type collector struct {
 	limit     int
 	maxBytes  int
+	afford    func(bytes int) bool
 	bytes     int // of the items' values
 	filter    func(key string, value []byte, revision int64) bool
 	lean      bool
@@ -99,6 +100,9 @@ func (c *collector) full() bool {
 func (c *collector) add(item store.Item) {
 	c.items = append(c.items, item)
 	c.bytes += len(item.Value)
+	if c.afford != nil && !c.afford(c.bytes) {
+		c.limit = len(c.items)
+	}
 }
 
 func (c *collector) visit(b Borrowed) bool {

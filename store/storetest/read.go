@@ -121,6 +121,8 @@ func testListBytes(t *testing.T, s store.Store) {
 		wantEqual(t, "items", len(res.Items), c.items)
 		wantEqual(t, "more", res.More, c.items < 3)
 		wantEqual(t, "remaining", res.Remaining, int64(3-c.items))
+		res = list(t, s, "pods/", store.ListOptions{Afford: func(bytes int) bool { return c.most == 0 || bytes < c.most }})
+		wantEqual(t, "items that are afforded", len(res.Items), c.items)
 	}
 }
 
