@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
+	"skiff/server/controllers/reconcile"
 	"skiff/server/controllers/reconcile/pods"
 )
 
@@ -141,7 +142,7 @@ func (ro *rollout) create(ctx context.Context) error {
 	if ro.latest != nil {
 		return nil
 	}
-	rs := ro.newSet()
+	rs := ro.newSet(ro.d.Status.CollisionCount)
 	next := ro.nextRevision()
 	replicas := ro.latestReplicas(rs)
 	rs.Spec.Replicas = &replicas
@@ -188,13 +189,42 @@ func (ro *rollout) existing(ctx context.Context, name string, exists error) (*ap
 	if metav1.IsControlledBy(rs, ro.d) && equalIgnoreHash(&rs.Spec.Template, &ro.d.Spec.Template) {
 		return rs, nil
 	}
+	if again, err := ro.keepsColliding(ctx); err != nil {
+		return nil, err
+	} else if again {
+		msg := fmt.Sprintf("An admission policy, a webhook or somebody else keeps changing the pod template of replica set %q: "+
+			"have it change the Deployment or the pods instead, and then restart the rollout", name)
+		ro.setCondition(&ro.d.Status, appsv1.DeploymentProgressing, corev1.ConditionFalse, reasonCreateError, msg)
+		ro.events.Eventf(ro.d, corev1.EventTypeWarning, reasonCreateError, "%s", msg)
+		return nil, exists
+	}
 	ro.d.Status.CollisionCount = ptr.To(ptr.Deref(ro.d.Status.CollisionCount, 0) + 1)
 	return nil, exists
 }
 
-func (ro *rollout) newSet() *appsv1.ReplicaSet {
+// maxCollisions is how often a template gets another hash.
+const maxCollisions = 3
+
+// keepsColliding reports whether the last attempts have all left a ReplicaSet that no longer has the
+// template it was created with. Upstream would create further ones without end
+// (https://github.com/kubernetes/kubernetes/issues/58032).
+func (ro *rollout) keepsColliding(ctx context.Context) (bool, error) {
+	for back := range int32(maxCollisions) {
+		count := ptr.To(ptr.Deref(ro.d.Status.CollisionCount, 0) - 1 - back)
+		if *count == 0 {
+			count = nil
+		}
+		// The cache may not have it yet.
+		if _, err := ro.client.AppsV1().ReplicaSets(ro.d.Namespace).Get(ctx, ro.newSet(count).Name, metav1.GetOptions{}); err != nil {
+			return false, reconcile.IgnoreNotFound(err)
+		}
+	}
+	return true, nil
+}
+
+func (ro *rollout) newSet(collisions *int32) *appsv1.ReplicaSet {
 	template := *ro.d.Spec.Template.DeepCopy()
-	hash := pods.ComputeHash(&template, ro.d.Status.CollisionCount)
+	hash := pods.ComputeHash(&template, collisions)
 	metav1.SetMetaDataLabel(&template.ObjectMeta, appsv1.DefaultDeploymentUniqueLabelKey, hash)
 	selector := ro.d.Spec.Selector.DeepCopy()
 	if selector.MatchLabels == nil {

@@ -17,9 +17,12 @@ func workloads(c *Cluster) {
 	for _, d := range c.Deployments {
 		refused := first(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool { return c.Type == appsv1.DeploymentReplicaFailure })
 		stalled := first(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool { return c.Reason == "ProgressDeadlineExceeded" })
+		uncreated := first(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool { return c.Reason == "ReplicaSetCreateError" })
 		down := first(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool { return c.Type == appsv1.DeploymentAvailable })
 		if refused.Status == corev1.ConditionTrue {
 			c.reportWorkload(d, refused.LastTransitionTime, podsRefused(refused.Message))
+		} else if uncreated.Reason != "" {
+			c.reportWorkload(d, uncreated.LastTransitionTime, warning.Problem("RolloutStalled", " gets no ReplicaSet for its pod template", describe(workload.Ref(d))).Quoting(uncreated.Message))
 		} else if ref := workload.Ref(d); down.Status == corev1.ConditionFalse && c.olderThan(patience, down.LastTransitionTime) && len(c.users[ref]) == 0 {
 			c.reportWorkload(d, down.LastTransitionTime, critical.Problem("PodsMissing", " has no pods", describe(ref)))
 		} else if stalled.Reason != "" {
