@@ -62,6 +62,6 @@ func (n *Node) registrationProblems() []health.Problem {
 	if k == nil || !k.NodeDeleted() {
 		return nil
 	}
-	return []health.Problem{health.Critical.Problem("NodeDeleted", "its Node object was deleted, so it runs no pods",
-		"restart skiff there to bring it back; if it should run none, set disable-agent first")}
+	return []health.Problem{health.Critical.Problem("NodeDeleted", "its Node object was deleted, so its pods are deleted within a minute, and it gets no new ones",
+		"restart skiff there, which brings it back with its volumes, and set its labels and taints again; if it should run no pods, set disable-agent first")}
 }

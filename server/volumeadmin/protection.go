@@ -143,7 +143,7 @@ func (c *protection) check(options *backup.VolumeOptions) {
 	}
 	switch {
 	case c.deserted:
-		c.add("VolumeUnreachable", "join that node again under its name; "+wayBack(claim, s, c.reachable), "is on node %s, which has left the cluster", c.Node)
+		c.add("VolumeUnreachable", "restart skiff there, or join that node again under its name; "+wayBack(claim, s, c.reachable), "is on node %s, which has left the cluster", c.Node)
 	case c.State == Unknown:
 		c.add("VolumeUnreachable", "bring the node back; "+wayBack(claim, s, c.reachable), "is on node %s, which does not answer or lacks a disk", c.Node)
 	case c.State != Missing:

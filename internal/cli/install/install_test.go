@@ -378,7 +378,7 @@ func TestSlowStart(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	b.noted = cancel
 	_, err := b.installWith(ctx, "v1", func(o *Options) { o.Slow = time.Nanosecond })
-	if want := []string{"still waiting; see its log: fake log skiff"}; err == nil || !slices.Equal(b.notes, want) {
+	if want := []string{"still waiting, and `skiff status` may know why; see its log: fake log skiff"}; err == nil || !slices.Equal(b.notes, want) {
 		t.Errorf("error %v, notes %q, want %q", err, b.notes, want)
 	}
 }

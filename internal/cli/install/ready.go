@@ -66,7 +66,7 @@ func (i *installation) follow(ctx context.Context) (err error) {
 			i.show.Update(lastStep(s.Steps))
 		} else if !progress.IsZero() && time.Since(progress) > cmp.Or(i.Slow, slow) {
 			progress = time.Time{}
-			i.show.Note("still waiting" + i.seeLog())
+			i.show.Note("still waiting, and `skiff status` may know why" + i.seeLog())
 		}
 		return s.Phase == runstate.Ready
 	})
