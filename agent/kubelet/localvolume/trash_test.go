@@ -364,7 +364,9 @@ func TestBudget(t *testing.T) {
 	wantError(t, "an expansion", err, volumeapi.StatusTrashFull, "skiff volume purge --all --namespace shop")
 	n.create(volumeapi.Request{Name: nameOf("other", 3), Quota: quota}, 1)
 	i := n.inventory()
-	if len(i.Volumes) != 4 || !slices.ContainsFunc(i.Problems, func(p volumeapi.Problem) bool { return strings.Contains(p.What, "namespace shop gets no new or larger") }) {
+	if len(i.Volumes) != 4 || !slices.ContainsFunc(i.Problems, func(p volumeapi.Problem) bool {
+		return strings.Contains(p.What, "namespace shop gets no new or larger")
+	}) {
 		t.Errorf("inventory: %+v", i)
 	}
 	must(t, n.api.Purge(t.Context(), "box", n.place(nameOf("shop", 0)).trashed()))
