@@ -156,7 +156,9 @@ func (r *reservation) follow(refused *bool) func(bytes int) bool {
 		return nil
 	}
 	return func(bytes int) bool {
-		*refused = *refused || !r.addOrAlone(int64(bytes)-r.bytes)
+		if *refused = *refused || !r.addOrAlone(int64(bytes)-r.bytes); *refused {
+			r.release() // at once, so that the last of several lists is alone, and succeeds
+		}
 		return !*refused
 	}
 }
