@@ -3,6 +3,7 @@ package pod
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -171,6 +172,7 @@ func (w *worker) killIfNeeded(c *corev1.Container, now *instance) bool {
 			w.outdated = map[string]string{}
 		}
 		w.outdated[c.Name] = now.Id
+		w.heldUntil = time.Now().Add(replacedStatusDelay)
 	default:
 		kind, failed := w.m.probes.Failed(now.Id)
 		if !failed {

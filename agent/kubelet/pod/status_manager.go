@@ -20,6 +20,10 @@ const (
 	maxWriteDelay = time.Minute
 	// firstStatusDelay is how long the first status of a new pod waits for its sandbox.
 	firstStatusDelay = time.Second
+	// replacedStatusDelay is how long the status waits when a container is stopped for a new image. Upstream's
+	// kubelet only looks at containers once a second, and its conformance spec "should run through the lifecycle
+	// of Pods and PodStatus" relies on a pod being Ready just after such a change.
+	replacedStatusDelay = 500 * time.Millisecond
 )
 
 // statusObject returns the API object that holds the status: the pod, or the mirror pod of a static
@@ -58,9 +62,11 @@ func (w *worker) writeStatus() {
 	if w.writing || w.holdsFirstStatus() || !w.statusDiffers() {
 		return
 	}
-	if time.Until(w.writeAfter) > 0 {
-		w.wake(w.writeAfter)
-		return
+	for _, due := range []time.Time{w.writeAfter, w.heldUntil} {
+		if time.Until(due) > 0 {
+			w.wake(due)
+			return
+		}
 	}
 	base := w.statusObject()
 	status := w.mergedStatus(base)

@@ -96,6 +96,8 @@ type worker struct {
 	kills map[string]*kill
 	// outdated maps container names to the instances that were stopped because their definition has changed.
 	outdated map[string]string
+	// heldUntil is when the status may report the last of them.
+	heldUntil time.Time
 	// waiting maps container names to the reasons why they are not running.
 	waiting map[string]waitingReason
 	// retryAt maps operation names to the time of the earliest retry.
