@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -110,7 +109,7 @@ func openThree(b *testing.B) threeStores {
 	var h *host.Host
 	for i := range 3 {
 		h = host.New(b, host.Config{Network: lan})
-		cfg := raftstore.Config{Dir: filepath.Join(h.Dir, "store"), NodeID: fmt.Sprint("s", i), Network: overHost{listenOn(b, h), h}, Seeds: seeds}
+		cfg := raftstore.Config{Dir: h.DataDir, NodeID: fmt.Sprint("s", i), Network: overHost{listenOn(b, h), h}, Seeds: seeds}
 		if first != nil {
 			cfg.Cluster = first.Cluster()
 		}
@@ -157,7 +156,7 @@ func startThreeEtcds(b *testing.B, path string) threeStores {
 	}
 	for i, h := range hosts {
 		client, peer := fmt.Sprintf("http://%s:2379", h.Addr), fmt.Sprintf("http://%s:2380", h.Addr)
-		cmd := h.Command(context.Background(), path, "--name", fmt.Sprint("s", i), "--data-dir", filepath.Join(h.Dir, "etcd"), "--log-level", "error",
+		cmd := h.Command(context.Background(), path, "--name", fmt.Sprint("s", i), "--data-dir", h.DataDir, "--log-level", "error",
 			"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 			"--initial-cluster", strings.Join(members, ","))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
