@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 )
@@ -122,6 +123,12 @@ func TestUsage(t *testing.T) {
 				t.Errorf("the second time: %v", err)
 			} else if again.At = got.At; !reflect.DeepEqual(again, got) {
 				t.Errorf("the second time %+v\nwant %+v", again, got)
+			}
+			for path, content := range files {
+				writeFiles(t, root, map[string]string{path: strings.Replace(content, "nr_periods 7", "nr_periods 8", 1)})
+			}
+			if later, err := r.Usage("/pod/c", got); err != nil || later.CPU.Periods != 8 {
+				t.Errorf("after a period in which nothing ran: %+v, %v", later, err)
 			}
 			if _, err := r.Usage("/pod/gone", nil); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("a missing cgroup: %v", err)

@@ -24,8 +24,11 @@ func (r *Reader) readV1(cg string, u, last *Usage, all bool) error {
 		return nil
 	}
 	u.Memory.Kernel = f.number(memory, "memory.kmem.usage_in_bytes")
+	if u.Limits.CPUQuota > 0 { // periods also elapse after the last process has run
+		f.throttlingV1(r.m.Dir("cpu", cg), &u.CPU)
+	}
 	if u.IsIdle(last) {
-		u.CPU, u.IO, u.Threads = last.CPU, last.IO, last.Threads
+		u.CPU.User, u.CPU.System, u.IO, u.Threads = last.CPU.User, last.CPU.System, last.IO, last.Threads
 		u.Memory.Peak, u.Memory.Failures, u.Memory.OOMKills = last.Memory.Peak, last.Memory.Failures, last.Memory.OOMKills
 		return nil
 	}
@@ -33,9 +36,6 @@ func (r *Reader) readV1(cg string, u, last *Usage, all bool) error {
 	f.processorV1(account, &u.CPU)
 	if u.Limits.Memory > 0 {
 		u.Memory.Failures = f.number(memory, "memory.failcnt")
-	}
-	if u.Limits.CPUQuota > 0 {
-		f.throttlingV1(r.m.Dir("cpu", cg), &u.CPU)
 	}
 	u.Threads = f.number(r.m.Dir("pids", cg), "pids.current")
 	u.IO = r.io(cg, f.ioV1, r.m.Dir("blkio", cg))

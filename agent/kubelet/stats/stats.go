@@ -173,7 +173,9 @@ func startOf(p *corev1.Pod, name string) time.Time {
 
 // read reads the usage of a container in a pod.
 func (u *containerUsage) read(r *cgroup.Reader, pod *podUsage, all bool) (err error) {
-	if u.last != nil && pod.usage.IsSame(pod.last) { // then nothing has changed in its containers
+	// In an unchanged pod, only the counters of a quota change: the kernel counts periods for a while after the last
+	// process has run.
+	if u.last != nil && u.last.Limits.CPUQuota == 0 && pod.usage.IsSame(pod.last) {
 		same := *u.last
 		same.At = pod.usage.At
 		u.usage = &same

@@ -80,6 +80,19 @@ func (b *box) use(total time.Duration) {
 	}
 }
 
+// metric returns the value of one of cAdvisor's metrics for the container.
+func (b *box) metric(name string) string {
+	b.t.Helper()
+	var out strings.Builder
+	if err := b.Cadvisor(&out); err != nil {
+		b.t.Fatal(err)
+	}
+	_, rest, _ := strings.Cut(out.String(), name+`{container="main",`)
+	_, rest, _ = strings.Cut(rest, "} ")
+	value, _, _ := strings.Cut(rest, " ")
+	return value
+}
+
 func (b *box) report() (nanocores int64, window time.Duration) {
 	b.t.Helper()
 	r, err := b.Report(b.t.Context())
@@ -236,26 +249,27 @@ func TestEmptySandbox(t *testing.T) {
 // TestUnchangedPod checks that the containers of a pod are only read again after something has changed in the pod.
 func TestUnchangedPod(t *testing.T) {
 	b := newBox(t)
-	threads := func() string {
-		t.Helper()
-		var out strings.Builder
-		if err := b.Cadvisor(&out); err != nil {
-			t.Fatal(err)
-		}
-		_, rest, _ := strings.Cut(out.String(), `container_threads{container="main",`)
-		_, rest, _ = strings.Cut(rest, "} ")
-		value, _, _ := strings.Cut(rest, " ")
-		return value
-	}
 	for _, step := range []struct {
 		used time.Duration
 		want string
 	}{{5 * time.Second, "1"}, {5 * time.Second, "1"}, {6 * time.Second, "3"}} {
 		b.use(step.used)
-		if got := threads(); got != step.want {
+		if got := b.metric("container_threads"); got != step.want {
 			t.Errorf("%s threads, want %s", got, step.want)
 		}
 		b.write("kubepods/besteffort/podu1/c1/pids.current", "3")
+	}
+}
+
+// TestPeriodsOfIdlePod checks that the periods of a quota are counted even if no process has run in them.
+func TestPeriodsOfIdlePod(t *testing.T) {
+	b := newBox(t)
+	b.write("kubepods/besteffort/podu1/c1/cpu.max", "50000 100000")
+	for _, want := range []string{"13", "14"} {
+		b.write("kubepods/besteffort/podu1/c1/cpu.stat", "usage_usec 5000000\nnr_periods "+want)
+		if got := b.metric("container_cpu_cfs_periods_total"); got != want {
+			t.Errorf("%s periods, want %s", got, want)
+		}
 	}
 }
 
