@@ -62,6 +62,7 @@ func (m *Manager) admit(p place, r volumeapi.Request) error {
 	if r.Quota == 0 {
 		return nil
 	}
+	// The limit is twice the quota, in a form that cannot overflow.
 	if others := m.granted(p, v.Namespace, classOf(r.Record)); others > 0 && r.Size-r.Quota > r.Quota-others-min(share.bytes, r.Quota) {
 		return volumeapi.Errorf(volumeapi.StatusTrashFull, "%s%s there in other volumes, some of which its quota does not count: have an administrator look at `skiff volume list`", refused, printable.Bytes(others))
 	}

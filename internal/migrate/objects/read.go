@@ -97,6 +97,7 @@ func Read(ctx context.Context, config *rest.Config, options ReadOptions) (*Listi
 	if i := slices.IndexFunc(found, isVolume); i >= 0 {
 		err = r.readAll(ctx, found[i])
 	}
+	// Not slices.SortFunc, which adds about 20 KiB to the executable for each type.
 	sort.Slice(r.Objects, func(i, j int) bool { return r.Objects[i].compare(r.Objects[j].Ref) < 0 })
 	sort.Slice(r.Unread, func(i, j int) bool { return r.Unread[i].compare(r.Unread[j].Ref) < 0 })
 	return &r.Listing, err
