@@ -51,6 +51,8 @@ func (c *servers) startAll(names []string) {
 		}
 		return voters == len(names)
 	})
+	// The leader lists a voter before the others have heard of it. Without the leader, they could not elect another yet.
+	time.Sleep(50 * time.Millisecond)
 }
 
 func (c *servers) config(name string) cluster.Config {
