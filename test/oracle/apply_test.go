@@ -59,14 +59,14 @@ func nextWrite(t *testing.T, m manifest, mu *mutator, path string) (string, requ
 	case n == 3:
 		return "patch", patchOf(path+query, string(types.StrategicMergePatchType), patch(t, m, mu))
 	case n == 4:
-		return "patch", g.sloppy(patchOf(path+query, mediaMerge, fields(t, mu.mutant(m.obj))))
+		return "patch", g.sloppy(patchOf(path+query, mediaMerge, fields(t, withTimes(mu.mutant(m.obj)))))
 	case n == 5 && m.Strategy.AllowUnconditionalUpdate:
-		return "update", g.sloppy(request{method: http.MethodPut, path: path + query, body: fields(t, mu.mutant(m.obj))})
+		return "update", g.sloppy(request{method: http.MethodPut, path: path + query, body: fields(t, withTimes(mu.mutant(m.obj)))})
 	case n == 6: // what client-side apply leaves for a later server-side apply
 		meta := object{"annotations": object{corev1.LastAppliedConfigAnnotation: show(fields(t, m.obj))}}
 		return "patch", patchOf(path+"?fieldManager=kubectl-client-side-apply", mediaMerge, object{"metadata": meta})
 	}
-	config := fields(t, mu.mutant(m.obj))
+	config := fields(t, withTimes(mu.mutant(m.obj)))
 	if spec, ok := config["spec"].(object); ok && mu.chance(0.4) {
 		for _, key := range union(spec, nil) {
 			if mu.chance(0.3) {

@@ -132,11 +132,28 @@ func parse(t *testing.T, known map[string]kind, file, doc string) manifest {
 	if meta, ok := obj.(metav1.Object); ok && k.Namespaced {
 		meta.SetNamespace(metav1.NamespaceDefault) // this namespace exists
 	}
-	if rule, ok := obj.(*resourcev1.DeviceTaintRule); ok {
-		// Each server would take this from its clock, and count a generation whenever the second has changed.
-		rule.Spec.Taint.TimeAdded = new(metav1.Unix(1e9, 0))
+	return manifest{k, withTimes(obj), file}
+}
+
+// withTimes sets the times in obj that a server would take from its clock. An object that gets stored needs them:
+// otherwise, whether the next write changes it depends on the second in which it reaches each server.
+func withTimes(obj runtime.Object) runtime.Object {
+	set := func(taint *resourcev1.DeviceTaint) {
+		if taint.TimeAdded.IsZero() {
+			taint.TimeAdded = new(metav1.Unix(1e9, 0))
+		}
 	}
-	return manifest{k, obj, file}
+	switch obj := obj.(type) {
+	case *resourcev1.DeviceTaintRule:
+		set(&obj.Spec.Taint)
+	case *resourcev1.ResourceSlice:
+		for _, device := range obj.Spec.Devices {
+			for i := range device.Taints {
+				set(&device.Taints[i])
+			}
+		}
+	}
+	return obj
 }
 
 func TestEveryKindHasAManifest(t *testing.T) {

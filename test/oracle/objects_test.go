@@ -137,11 +137,11 @@ func asTable(r request) request {
 // patch returns the patch that kubectl would create for the difference between two mutants. It is
 // applied to a third object.
 func patch(t *testing.T, m manifest, mu *mutator) map[string]any {
-	from, err := json.Marshal(mu.mutant(m.obj))
+	from, err := json.Marshal(withTimes(mu.mutant(m.obj)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	to, err := json.Marshal(mu.mutant(m.obj))
+	to, err := json.Marshal(withTimes(mu.mutant(m.obj)))
 	if err != nil {
 		t.Fatal(err)
 	}
