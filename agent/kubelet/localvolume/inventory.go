@@ -109,7 +109,7 @@ func (m *Manager) trashProblems() (list []volumeapi.Problem) {
 	defer m.mu.Unlock()
 	for _, namespace := range slices.Sorted(maps.Keys(m.refusals)) {
 		if r := m.refusals[namespace]; time.Since(r.at) <= refusalAge {
-			list = append(list, volumeapi.Problem{Name: "TrashOverShare", What: r.why, Do: "wait until they expire or, if nobody needs them, run: " + purgeCommand(namespace)})
+			list = append(list, volumeapi.Problem{Name: "TrashOverShare", What: r.why, Do: "wait until they expire, undelete those that are needed or, if nobody needs them, run: " + purgeCommand(namespace)})
 		}
 	}
 	if m.sweepErr != nil {
