@@ -95,6 +95,7 @@ test-long: root build ## the long forms of tests that make test runs, and tests 
 # changes (https://github.com/hashicorp/raft/issues/681). The ID stays the same.
 .PHONY: test-race
 test-race: ## test the packages with the most shared memory under the race detector
+	@scripts/deps --tests
 	ETCD_BINARY=$$(scripts/etcd) CGO_ENABLED=1 go test -race -vet=off -v -timeout 30m -skip TestReassignedAddresses ./store/... ./scheduler/... ./proxy/... ./server/api ./server/controllers/reconcile/... ./agent/kubelet/pod
 
 .PHONY: test-crash
