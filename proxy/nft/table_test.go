@@ -121,7 +121,11 @@ func connectIn(most time.Duration, to string) (string, error) {
 	defer f.Close()
 	_ = unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, new(unix.NsecToTimeval(most.Nanoseconds())))
 	_ = unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Sec: 5})
-	if err := unix.Connect(fd, addr); err != nil {
+	// With a timeout, the kernel does not restart connect after a signal. Another call waits for the same connection.
+	for err = unix.EINTR; errors.Is(err, unix.EINTR); {
+		err = unix.Connect(fd, addr)
+	}
+	if err != nil {
 		return "", err
 	}
 	b, err := io.ReadAll(f)
