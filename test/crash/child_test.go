@@ -149,8 +149,13 @@ func volatile(writer int) bool { return writer%2 == 0 }
 
 func watch(ctx context.Context, s store.Store, out *reporter) {
 	after, _ := strconv.ParseInt(os.Getenv(envAfter), 10, 64)
-	w, err := s.Watch("pods/", after)
-	if errors.Is(err, store.ErrCompacted) || errors.Is(err, store.ErrFutureRevision) {
+	// A watch from 0 starts at the oldest change that is kept, which need not be the first.
+	var w store.Watcher
+	var err error
+	if after > 0 {
+		w, err = s.Watch("pods/", after)
+	}
+	if after == 0 || errors.Is(err, store.ErrCompacted) || errors.Is(err, store.ErrFutureRevision) {
 		w, err = relist(ctx, s, out)
 	}
 	if err != nil {
