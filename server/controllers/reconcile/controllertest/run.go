@@ -97,7 +97,7 @@ func Each(t *testing.T, dir string, f func(t *testing.T, ar *txtar.Archive)) {
 
 // Faults runs the scripts while every nth write of the controllers fails, half of them after they
 // were executed. The controllers must still reach the expected states, but expect and count wait
-// for them.
+// for them, and quiet allows retries at its beginning.
 func Faults(t *testing.T, build Build, every ...int) {
 	files, _ := filepath.Glob("testdata/*.txtar")
 	for _, f := range files {

@@ -66,6 +66,12 @@ func (s *session) command(cmd, rest string, ar *txtar.Archive) error {
 		if err != nil {
 			return err
 		}
+		if s.fault != nil {
+			// Faults can hit one controller so often in a row that its backoff outlasts the sleep before.
+			retries := min(d/2, time.Minute)
+			time.Sleep(retries)
+			d -= retries
+		}
 		synctest.Wait()
 		before := s.api.Writes()
 		time.Sleep(d)
