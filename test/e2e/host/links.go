@@ -73,8 +73,12 @@ func Tunnel(t testing.TB, link string, a, b *Host) (remove func()) {
 		})
 	}
 	remove = sync.OnceFunc(func() {
-		if err := errors.Join(ends[0].Close(), ends[1].Close()); err != nil {
-			t.Error(err)
+		for i, h := range []*Host{a, b} {
+			// Closing is not enough: the device lives on while a child that another test has just forked holds a copy.
+			err := h.Inside(func() error { return netlink.LinkDel(&netlink.Tuntap{LinkAttrs: netlink.LinkAttrs{Name: link}}) })
+			if err := errors.Join(err, ends[i].Close()); err != nil {
+				t.Errorf("remove %s from %s: %v", link, h.Name, err)
+			}
 		}
 		copying.Wait()
 	})
