@@ -56,11 +56,37 @@ func (s selection) choose(c *cli.Context) (*volumeClient, []volumeadmin.Volume, 
 			return nil, nil, fmt.Errorf("volume %s: %s is not %s, but %s; nothing was changed", c.Command.Name, name, s.what, named[0].State)
 		case len(fitting) > 1:
 			_ = writeVolumes(c.App.ErrWriter, fitting, time.Now()) // the error follows in any case
-			return nil, nil, fmt.Errorf("volume %s: %s matches these %d volumes: name one of them by its VOLUME; nothing was changed", c.Command.Name, name, len(fitting))
+			return nil, nil, fmt.Errorf("volume %s: %s matches these %d volumes: %s; nothing was changed", c.Command.Name, name, len(fitting), howToChoose(fitting))
 		}
 		chosen = append(chosen, fitting[0])
 	}
 	return client, chosen, nil
+}
+
+// howToChoose says what tells volumes apart. A name is not always enough: a volume keeps it when it moves, so a node
+// that was away has a copy with the same one, and so has a disk that somebody has copied.
+func howToChoose(list []volumeadmin.Volume) string {
+	how := "name one of them by its VOLUME"
+	for i, v := range list {
+		for _, other := range list[:i] {
+			switch {
+			case other.Name != v.Name:
+			case other.Node == v.Node:
+				return "put old_ before the name of each directory that you do not want"
+			default:
+				how = "name one of them by its VOLUME, and its NODE with --node"
+			}
+		}
+	}
+	return how
+}
+
+// arguments returns what selects a volume on a command line.
+func (c *volumeClient) arguments(v volumeadmin.Volume) string {
+	if slices.ContainsFunc(c.all, func(o volumeadmin.Volume) bool { return o.Name == v.Name && o.Node != v.Node }) {
+		return printable.Text(v.Name + " --node " + v.Node)
+	}
+	return printable.Text(v.Name)
 }
 
 // suggest names a claim that is similar to a mistyped one, unless the command takes data away.
@@ -94,13 +120,16 @@ func undeleteVolumes(c *cli.Context) error {
 	}
 	var errs []error
 	for _, v := range chosen {
-		rival := func(o volumeadmin.Volume) bool { return o.ClaimKey() == v.ClaimKey() && o.Path != v.Path }
+		// Copies on two nodes usually have the same path, and one of them is out of date.
+		rival := func(o volumeadmin.Volume) bool {
+			return o.ClaimKey() == v.ClaimKey() && (o.Node != v.Node || o.Path != v.Path)
+		}
 		if slices.ContainsFunc(chosen, rival) {
-			errs = append(errs, fmt.Errorf("volume undelete: PVC %s has had several volumes; for the one that was created %s: skiff volume undelete %s", v.ClaimKey(), ago(v.Created, time.Now()), v.Name))
+			errs = append(errs, fmt.Errorf("volume undelete: PVC %s has had several volumes; for the one that was created %s: skiff volume undelete %s", v.ClaimKey(), ago(v.Created, time.Now()), client.arguments(v)))
 			continue
 		}
 		if why := client.doubt(v); why != "" {
-			errs = append(errs, fmt.Errorf("volume undelete: %s; nothing was changed. If this is the volume that you want, run the command with %s instead", printable.Text(why), printable.Text(v.Name)))
+			errs = append(errs, fmt.Errorf("volume undelete: %s; nothing was changed. If this is the volume that you want, run the command with %s instead", printable.Text(why), client.arguments(v)))
 			continue
 		}
 		errs = append(errs, client.undelete(v))

@@ -153,8 +153,13 @@ func (c *cluster) undelete(s model.Step) {
 		case state == volumeadmin.State(corev1.VolumeBound):
 			return c.findClaim(v) // a restore has brought it back, or an earlier attempt
 		}
-		if _, err = server.try("volume", "undelete", v.name); err != nil && strings.Contains(err.Error(), "--as") {
-			_, err = server.try("volume", "undelete", v.name, "--as", fmt.Sprintf("%s/%s-%d", v.namespace, v.claim, c.begun))
+		command := []string{"volume", "undelete", v.name}
+		if _, err = server.try(command...); err != nil && strings.Contains(err.Error(), "--node") { // its former node still has a copy
+			command = append(command, "--node", c.world.Volumes[s.App].Node)
+			_, err = server.try(command...)
+		}
+		if err != nil && strings.Contains(err.Error(), "--as") {
+			_, err = server.try(append(command, "--as", fmt.Sprintf("%s/%s-%d", v.namespace, v.claim, c.begun))...)
 		}
 		return errors.Join(err, c.findClaim(v))
 	})
