@@ -54,7 +54,7 @@ func (m *Manager) admit(p place, r volumeapi.Request) error {
 	refused := fmt.Sprintf("namespace %s gets no new or larger volumes in %s, because it has ", v.Namespace, p.dir)
 	if why := share.excess(s, r.Quota); why != "" {
 		m.refusals[v.Namespace] = refusal{refused + why, time.Now()}
-		return volumeapi.Errorf(volumeapi.StatusTrashFull, "%s: wait until they expire, or have an administrator undelete some, or erase them for good with `%s`", refused+why, purgeCommand(v.Namespace))
+		return volumeapi.Errorf(volumeapi.StatusTrashFull, "%s: wait until they expire, or have an administrator undelete some, or erase all of them for good with `%s`", refused+why, purgeCommand(v.Namespace))
 	}
 	if share.unmeasured > 1 || r.Quota > 0 && share.unmeasured > 0 && share.volumes > 1 {
 		return errMeasuring
