@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -105,7 +106,11 @@ func open(to netip.AddrPort, patience time.Duration) (socket, time.Duration, err
 	}
 	address := &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()}
 	begin := time.Now()
-	if err := unix.Connect(fd, address); err != nil {
+	// With a timeout, the kernel does not restart connect after a signal. Another call waits for the same connection.
+	for err = unix.EINTR; errors.Is(err, unix.EINTR); {
+		err = unix.Connect(fd, address)
+	}
+	if err != nil {
 		_ = s.close()
 		return 0, 0, fmt.Errorf("connect to %s: %w", to, err)
 	}
