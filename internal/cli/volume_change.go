@@ -72,7 +72,7 @@ func howToChoose(list []volumeadmin.Volume) string {
 			switch {
 			case other.Name != v.Name:
 			case other.Node == v.Node:
-				return "put old_ before the name of each directory that you do not want"
+				return printable.Text(fmt.Sprintf("put old_ before the name of the directory that you do not want, %s or %s", other.Path, v.Path))
 			default:
 				how = "name one of them by its VOLUME, and its NODE with --node"
 			}
@@ -143,7 +143,7 @@ func (c *volumeClient) doubt(v volumeadmin.Volume) string {
 	if slices.Contains(c.Args().Slice(), v.Name) {
 		return ""
 	}
-	if len(c.unasked) > 0 && c.Args().Present() && !c.IsSet("node") {
+	if len(c.unasked) > 0 && !c.IsSet("node") {
 		return fmt.Sprintf("node %s has a volume of PVC %s, but node %s may have another one", v.Node, v.ClaimKey(), c.unasked[0])
 	}
 	for _, present := range c.all {

@@ -29,6 +29,7 @@ func TestVolumesWithOneName(t *testing.T) {
 		{onTwoNodes, "undelete --all-orphaned", 1, "skiff volume undelete pvc-1 --node new\n"},
 		{onTwoNodes, "undelete pvc-1 --node new", 0, "has volume pvc-1 on node new again"},
 		{orphan + volume("pvc-1", "old", "/ssd/v", "Orphaned"), "undelete pvc-1", 1, "put old_ before"},
+		{deleted + volume("pvc-1", "old", "/ssd/v", "Deleted"), "purge --yes pvc-1", 1, "/v or /ssd/v"},
 		{orphan + volume("pvc-2", "new", "/w", "Orphaned"), "undelete shop/db", 1, "by its VOLUME; nothing"},
 		{orphan + volume("pvc-2", "new", "/w", "Orphaned"), "undelete --all-orphaned", 1, "skiff volume undelete pvc-2\n"},
 	} {

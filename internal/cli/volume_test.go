@@ -35,9 +35,12 @@ func TestDoubt(t *testing.T) {
 		{args: "-replace old", present: volume("new", "far", "Bound", true), unasked: []string{"away"}},
 		{args: "shop/db", unasked: []string{"away"}, want: "node away may have another one"},
 		{args: "-node box shop/db", unasked: []string{"away"}},
+		{args: "-all-orphaned", unasked: []string{"away"}, want: "node away may have another one"},
+		{args: "-all-orphaned -node box", unasked: []string{"away"}},
 	} {
 		flags := flag.NewFlagSet("undelete", flag.PanicOnError)
 		flags.Bool("replace", false, "")
+		flags.Bool("all-orphaned", false, "")
 		flags.String("node", "", "")
 		_ = flags.Parse(strings.Fields(test.args))
 		c := volumeClient{Context: cli.NewContext(&cli.App{}, flags, nil), all: []volumeadmin.Volume{test.present}, unasked: test.unasked}
