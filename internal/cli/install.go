@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"skiff/agent"
 	"skiff/internal/cli/check"
 	"skiff/internal/cli/install"
 	"skiff/internal/files/datadir"
@@ -132,7 +133,11 @@ func serviceBox(c *cli.Context, role datadir.Role) (box check.Box, err error) {
 	}
 	box.Service = true
 	if m, markerErr := datadir.ReadMarker(box.DataDir); markerErr == nil && m != nil && m.ServedBy() == datadir.Agent {
-		box.Server = nil // a node that has joined runs without its server
+		// A node that has joined runs without its server, so only an address that has not answered yet is tried.
+		box.Joined = true
+		if server := c.String("server"); server == "" || server == agent.Server(box.DataDir) {
+			box.Server = nil
+		}
 	}
 	return box, err
 }

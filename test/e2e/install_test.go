@@ -88,6 +88,14 @@ func TestInstallAgent(t *testing.T) {
 	if text := two.must("cat", "/etc/skiff/config.yaml"); strings.Contains(text, "token") || !strings.Contains(text, "server: https://192.0.2.1:6443") {
 		t.Errorf("the agent's configuration after it has joined:\n%s", text)
 	}
+	for _, step := range []struct {
+		server string
+		warns  bool
+	}{{"https://192.0.2.1:6444", true}, {"https://192.0.2.1:6443", false}} {
+		if out := two.must("skiff", "install", "--server", step.server); strings.Contains(out, "correct --server") != step.warns {
+			t.Errorf("skiff install --server %s on a box that has joined:\n%s", step.server, out)
+		}
+	}
 	two.Reboot()
 	one.must("skiff", "kubectl", "wait", "--for=condition=Ready", "node/two", "--timeout=60s")
 	two.must("skiff", "uninstall", "--yes")

@@ -124,6 +124,8 @@ type Box struct {
 	// Server verifies the server that an agent will join, and describes how far this box's clock is
 	// off. It is nil for a server.
 	Server func(context.Context) (off string, err error)
+	// Joined is set for a node that can start without its server.
+	Joined bool
 }
 
 // Port is a port to listen on.

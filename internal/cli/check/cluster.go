@@ -19,6 +19,8 @@ import (
 func (b Box) server(ctx context.Context) Result {
 	off, err := b.Server(ctx)
 	switch {
+	case err != nil && b.Joined:
+		return warn(err.Error(), "correct --server if it is wrong; this node has joined, so it starts anyway")
 	case err != nil:
 		return fail(err.Error(), "start the server, open its port to this box, or correct --server and --token")
 	case off != "":

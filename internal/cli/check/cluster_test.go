@@ -16,16 +16,18 @@ import (
 
 func TestServer(t *testing.T) {
 	for name, tc := range map[string]struct {
-		off  string
-		err  error
-		want Verdict
-		text string // in what was found
+		off    string
+		err    error
+		want   Verdict
+		text   string // in what was found
+		joined bool
 	}{
+		"joined":       {err: errors.New("connection refused"), joined: true, want: Warn, text: "connection refused"},
 		"answers":      {want: OK, text: "answers"},
 		"away":         {err: errors.New("connection refused"), want: Fail, text: "connection refused"},
 		"another time": {off: "3 hours behind", want: Warn, text: "this box's clock is 3 hours behind"},
 	} {
-		b := Box{Server: func(context.Context) (string, error) { return tc.off, tc.err }}
+		b := Box{Joined: tc.joined, Server: func(context.Context) (string, error) { return tc.off, tc.err }}
 		if r := b.server(t.Context()); r.Verdict != tc.want || !strings.Contains(r.Found, tc.text) {
 			t.Errorf("%s: %+v", name, r)
 		}
