@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -94,7 +95,10 @@ func TestHeavyObjectOfEarlierVersion(t *testing.T) {
 	}
 }
 
-func TestAllowances(t *testing.T) {
+// TestAllowances runs in virtual time, because a count of the objects that takes long postpones the next one.
+func TestAllowances(t *testing.T) { synctest.Test(t, testAllowances) }
+
+func testAllowances(t *testing.T) {
 	const size = 100 << 10
 	configure := func(c *api.Config) {
 		c.Resources = builtin.Resources(builtin.Deps{})
