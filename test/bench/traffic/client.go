@@ -45,10 +45,10 @@ func (Client) Ask(to netip.AddrPort) (netip.Addr, error) {
 	}
 	defer s.close()
 	var addr [4]byte
-	if _, err := unix.Write(int(s), []byte{tellAddress}); err != nil {
+	if _, err := s.call(unix.Write, []byte{tellAddress}); err != nil {
 		return netip.Addr{}, os.NewSyscallError("write", err)
 	}
-	if n, err := unix.Read(int(s), addr[:]); err != nil || n != len(addr) {
+	if n, err := s.call(unix.Read, addr[:]); err != nil || n != len(addr) {
 		return netip.Addr{}, fmt.Errorf("read %d bytes of an endpoint's address: %w", n, err)
 	}
 	return addrOf(addr), nil
@@ -65,7 +65,7 @@ func (Client) Send(to netip.AddrPort, bytes int) (time.Duration, error) {
 	buffer[0] = takeAll
 	begin := time.Now()
 	for sent := 0; sent < bytes; {
-		n, err := unix.Write(int(s), buffer[:min(chunk, bytes-sent)])
+		n, err := s.call(unix.Write, buffer[:min(chunk, bytes-sent)])
 		if err != nil {
 			return 0, os.NewSyscallError("write", err)
 		}
@@ -74,7 +74,7 @@ func (Client) Send(to netip.AddrPort, bytes int) (time.Duration, error) {
 	if err := unix.Shutdown(int(s), unix.SHUT_WR); err != nil {
 		return 0, os.NewSyscallError("shutdown", err)
 	}
-	if _, err := unix.Read(int(s), buffer); err != nil { // until the endpoint closes the connection
+	if _, err := s.call(unix.Read, buffer); err != nil { // until the endpoint closes the connection
 		return 0, os.NewSyscallError("read", err)
 	}
 	return time.Since(begin), nil
@@ -115,6 +115,15 @@ func open(to netip.AddrPort, patience time.Duration) (socket, time.Duration, err
 		return 0, 0, fmt.Errorf("connect to %s: %w", to, err)
 	}
 	return s, time.Since(begin), nil
+}
+
+// call reads or writes, and repeats that after a signal, as open does.
+func (s socket) call(f func(int, []byte) (int, error), b []byte) (int, error) {
+	for {
+		if n, err := f(int(s), b); !errors.Is(err, unix.EINTR) {
+			return n, err
+		}
+	}
 }
 
 func (s socket) close() error { return os.NewSyscallError("close", unix.Close(int(s))) }
