@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -65,15 +66,21 @@ func manifestAPI(c *cli.Context, what string) (rest.Interface, *manifests.Overvi
 	if err != nil {
 		return nil, nil, err
 	}
-	api, o := client.Discovery().RESTClient(), &manifests.Overview{}
-	answer, err := ask(c.Context, api.Get().AbsPath(manifests.Path))
+	api := client.Discovery().RESTClient()
+	o, err := manifestOverview(c.Context, api, what)
+	return api, o, err
+}
+
+func manifestOverview(ctx context.Context, api rest.Interface, what string) (*manifests.Overview, error) {
+	answer, err := ask(ctx, api.Get().AbsPath(manifests.Path))
 	if err != nil {
-		return nil, nil, apiError(what, err)
+		return nil, apiError(what, err)
 	}
+	o := &manifests.Overview{}
 	if err := json.Unmarshal(answer, o); err != nil {
-		return nil, nil, fmt.Errorf("%s: cannot read the server's answer: %w", what, err)
+		return nil, fmt.Errorf("%s: cannot read the server's answer: %w", what, err)
 	}
-	return api, o, nil
+	return o, nil
 }
 
 func listManifests(c *cli.Context) error {

@@ -176,8 +176,19 @@ func (s *composeServer) Apply(ctx context.Context, name string) error {
 }
 
 func (s *composeServer) Remove(ctx context.Context, name string) error {
-	_, err := ask(ctx, s.box.Client.Discovery().RESTClient().Delete().AbsPath(manifests.Path).Param("name", manifests.ApplicationName(name)))
-	return intake.IgnoreNotFound(err)
+	api, file := s.box.Client.Discovery().RESTClient(), manifests.ApplicationName(name)
+	if _, err := ask(ctx, api.Delete().AbsPath(manifests.Path).Param("name", file)); intake.IgnoreNotFound(err) != nil {
+		return err
+	}
+	return s.box.Await(ctx, func() error {
+		switch o, err := manifestOverview(ctx, api, "list the manifests"); {
+		case err != nil:
+			return intake.Pendingf("%v", err)
+		case slices.Contains(o.Removing, file):
+			return intake.Pendingf("the leader is still applying %s: see `skiff status`", fileset.Title(file))
+		}
+		return nil
+	})
 }
 
 func (s *composeServer) ImageIDs(ctx context.Context, name string) (ids []string, err error) {

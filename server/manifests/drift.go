@@ -39,6 +39,9 @@ func (c *Cluster) addDrift(ctx context.Context, o *Overview, files fileset.Files
 			}
 		}
 		f := files.Get(fileset.Manifests + rec.file)
+		if f.Removed && !rec.Removed && len(rec.Objects) > 0 {
+			o.Removing = append(o.Removing, f.Name)
+		}
 		failed := slices.ContainsFunc(o.Problems, func(p fileset.Problem) bool { return p.What == incomplete(f) })
 		if f.Stored() && !failed {
 			o.Problems = append(o.Problems, missingProblem(f, c.missing(ctx, live, rec.Objects))...)

@@ -19,6 +19,8 @@ type Overview struct {
 	Files      []StoredFile      `json:"files"`
 	LeftBehind []LeftObject      `json:"leftBehind"`
 	Problems   []fileset.Problem `json:"problems"`
+	// Removing are the names of removed files whose objects may still be created or changed, by a reconcile that began before.
+	Removing []string `json:"removing,omitempty"`
 }
 
 // StoredFile is a manifest or a chart archive in the store.

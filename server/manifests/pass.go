@@ -71,8 +71,7 @@ func (p *syncState) run(ctx context.Context) (err error) {
 	if p.objects.kinds, err = servedKinds(ctx, p.Client.Discovery()); err != nil {
 		return err
 	}
-	p.execute(ctx, files, makePlan(p.resolve(files), p.recorded))
-	return nil
+	return p.execute(ctx, files, makePlan(p.resolve(files), p.recorded))
 }
 
 func (p *syncState) read(ctx context.Context) (files []file, err error) {
@@ -138,16 +137,22 @@ func (p *syncState) resolveDocument(file string, d document) *item {
 
 // execute first records the objects that it is going to create, so that none is lost. It then
 // applies documents, prunes unwanted objects and updates the records.
-func (p *syncState) execute(ctx context.Context, files []file, plan plan) {
+func (p *syncState) execute(ctx context.Context, files []file, plan plan) error {
 	p.problems = append(p.problems, plan.problems...)
 	failed := map[string]bool{}
 	for file, objects := range plan.wanted {
 		rec := p.recordOf(file)
+		rec.Removed = p.files.Get(fileset.Manifests + file).Removed
 		failed[file] = !p.saveRecord(ctx, rec, union(objects, rec.Objects))
+	}
+	// Whoever has removed a file before it had a record does not wait for this reconcile; see Overview.Removing.
+	current, err := p.Set.Files(ctx)
+	if err != nil {
+		return err
 	}
 	wanted := map[identity]bool{}
 	for _, it := range plan.apply {
-		if wanted[it.identity] = true; !failed[it.file] && ctx.Err() == nil {
+		if wanted[it.identity] = true; !failed[it.file] && current.Get(fileset.Manifests+it.file).Stored() && ctx.Err() == nil {
 			p.apply(ctx, it)
 		}
 	}
@@ -163,6 +168,7 @@ func (p *syncState) execute(ctx context.Context, files []file, plan plan) {
 			p.saveRecord(ctx, rec, union(objects, pending[file]))
 		}
 	}
+	return nil
 }
 
 func (p *syncState) recordOf(file string) *fileRecord {

@@ -21,6 +21,8 @@ type fileRecord struct {
 	Objects []identity `json:"objects,omitempty"`
 	// Left are the objects that the file no longer has, and that were not deleted.
 	Left []leftObject `json:"left,omitempty"`
+	// Removed means that the controller has seen the file's removal, so that it will not create Objects any more.
+	Removed bool `json:"removed,omitempty"`
 }
 
 type leftObject struct {
@@ -45,7 +47,7 @@ func loadRecords(ctx context.Context, set fileset.Set) (all []*fileRecord, err e
 
 // save stores the record with these objects, if that changes it. An empty record is deleted.
 func (r *fileRecord) save(ctx context.Context, set fileset.Set, objects []identity) error {
-	next := &fileRecord{Objects: objects, Left: r.Left}
+	next := &fileRecord{Objects: objects, Left: r.Left, Removed: r.Removed && len(objects) > 0}
 	if len(objects) == 0 && len(r.Left) == 0 {
 		next = nil
 	}

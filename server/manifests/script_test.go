@@ -129,7 +129,7 @@ func (b *syncBuffer) take() string {
 }
 
 func newScript(t *testing.T, ar *txtar.Archive) *script {
-	s := &script{t: t, ar: ar, root: t.TempDir(), store: storetest.NewMemory(t), running: map[string]func(){}}
+	s := &script{t: t, ar: ar, root: t.TempDir(), store: storetest.NewMemory(t), running: map[string]func(){}, folders: map[string]*folder.Folder{}}
 	s.failing.Store = s.store
 	s.Cluster = &Cluster{Set: fileset.Set{Store: &s.failing}, IsServer: func(name string) bool { return name != s.left }, Sync: func(context.Context) error { return nil }}
 	s.log = slog.New(slog.NewTextHandler(&s.logged, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
@@ -147,7 +147,7 @@ func newScript(t *testing.T, ar *txtar.Archive) *script {
 	s.Client, s.Dynamic, s.Metadata = kubernetes.NewForConfigOrDie(cfg), dynamic.NewForConfigOrDie(cfg), metadata.NewForConfigOrDie(cfg)
 	namespaces := informers.New(s.Client, informers.Options{}).Namespaces().Lister() // never started, so that admission asks the API server
 	s.api, _ = crdtest.NewServer(t, api.Config{
-		Store:     s.store,
+		Store:     &s.failing,
 		Resources: builtin.Resources(builtin.Deps{Core: core.Deps{ServiceCIDRs: []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}}}),
 		Admission: admission.Chain{lifecycle.New(namespaces, func(ctx context.Context, name string) (*corev1.Namespace, error) {
 			return s.Client.CoreV1().Namespaces().Get(ctx, name, metav1.GetOptions{})
@@ -163,7 +163,7 @@ func newScript(t *testing.T, ar *txtar.Archive) *script {
 
 func runScript(t *testing.T, ar *txtar.Archive, converter string) {
 	s := newScript(t, ar)
-	s.converter, s.folders = converter, map[string]*folder.Folder{}
+	s.converter = converter
 	defer s.stopAll()
 	for n, line := range strings.Split(string(ar.Comment), "\n") {
 		line = strings.TrimSpace(line)

@@ -84,9 +84,14 @@ func (s *script) serverCommand(cmd, arg string) error {
 type failingStore struct {
 	store.Store
 	key atomic.Pointer[string]
+	// before, if not nil, gets the first key of each write.
+	before func(key string)
 }
 
 func (f *failingStore) Txn(ctx context.Context, ops ...store.Op) ([]int64, error) {
+	if f.before != nil {
+		f.before(ops[0].Key)
+	}
 	if key := f.key.Load(); key != nil && strings.HasSuffix(ops[0].Key, *key) && f.key.CompareAndSwap(key, nil) {
 		return nil, store.ErrUnavailable
 	}

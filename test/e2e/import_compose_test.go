@@ -167,5 +167,5 @@ func TestMigrateCompose(t *testing.T) {
 		t.Errorf("the move has printed\n%s", out)
 	}
 	expect("true always true unless-stopped")
-	k.has("", "deployments,pods -n notes", "{.items[*].metadata.name}")
+	k.has("compose-folder", "deployments,pods,pvc -n notes", "{.items[*].metadata.name}")
 }

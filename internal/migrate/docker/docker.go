@@ -44,7 +44,8 @@ type Skiff interface {
 	Convert(ctx context.Context, dir, name string, how Conversion) (*compose.Result, []string, error)
 	// Check returns an error if the server would refuse the last conversion, once these ports are free.
 	Check(ctx context.Context, freed []compose.Port) error
-	// Apply and Remove make the cluster run an application, and no longer.
+	// Apply and Remove make the cluster run an application, and no longer. When Remove returns, some of its objects may
+	// be left, but none will be created.
 	Apply(ctx context.Context, name string) error
 	Remove(ctx context.Context, name string) error
 	// ImageIDs returns the digests that identify the node's image of a name, if it has one.

@@ -141,7 +141,10 @@ func (b Box) remove(ctx context.Context, claim *corev1.PersistentVolumeClaim) er
 		return IgnoreNotFound(err)
 	}
 	return b.Await(ctx, func() error {
-		if _, err := claims.Get(ctx, claim.Name, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
+		switch now, err := claims.Get(ctx, claim.Name, metav1.GetOptions{}); {
+		case IgnoreNotFound(err) != nil:
+			return Pendingf("%v", err)
+		case err == nil && now.UID == claim.UID:
 			return Pendingf("a pod still uses PVC %s/%s: stop it", claim.Namespace, claim.Name)
 		}
 		return nil
