@@ -81,7 +81,7 @@ bin/gate:
 	@go build -o $@ ./scripts/gate
 
 .PHONY: test-fresh
-test-fresh: root ## make check and make test on the last commit, in a new Debian that has nothing but Go; needs root, takes over an hour
+test-fresh: root ## make check and make test on the last commit, in a new Debian that has nothing but Go and Node.js; needs root, takes over an hour
 	@scripts/fresh '$(RUN)'
 
 .PHONY: test-long
@@ -199,11 +199,12 @@ test-laptop: build ## resolve an Ingress with Avahi, sign in through oauth2-prox
 test-gateway: build ## run the conformance suite of Gateway API, or only TEST=HTTPRouteMatching; needs root
 	SKIFF_GATEWAY_CONFORMANCE=$(or $(TEST),all) go test ./test/e2e -count=1 -run TestGatewayConformance -v -timeout 1h
 
+# By default, minimizing one new input may take a minute, in which no other is tried.
 .PHONY: fuzz
 fuzz: ## run each fuzz test for a minute
 	@grep -rl '^func Fuzz' --include='*_test.go' . | while read -r f; do \
 		for target in $$(sed -n 's/^func \(Fuzz[A-Za-z]*\).*/\1/p' $$f); do \
-			echo "== $$target"; scripts/fuzz $$(dirname $$f) $$target 1m || exit 1; \
+			echo "== $$target"; go test $$(dirname $$f) -vet=off -run XXX -fuzz "^$$target\$$" -fuzztime 1m -fuzzminimizetime 100x || exit 1; \
 		done; \
 	done
 

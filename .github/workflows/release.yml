@@ -31,13 +31,14 @@ jobs:
         # Debian's compilers and Go's toolchain are those that everybody else can use to build the
         # same files.
         run: |
+          image=$(.github/image)
           umask 077
           printf '%s\n' "$KEY" >"$RUNNER_TEMP/release.key"
           umask 022
           docker run --rm -v "$PWD:/skiff" -w /skiff -v "$RUNNER_TEMP/release.key:/run/release.key:ro" \
             -e RELEASE_KEY=/run/release.key -e RELEASE_KEY_PASSWORD -e RELEASES_URL \
             -e GIT_CONFIG_COUNT=1 -e GIT_CONFIG_KEY_0=safe.directory -e GIT_CONFIG_VALUE_0=/skiff \
-            "golang:$(sed -n 's/^toolchain go//p' go.mod)-bookworm" make release
+            "$image" make release
           rm "$RUNNER_TEMP/release.key"
 
       - name: Publish the release

@@ -46,8 +46,7 @@ func TestSuccession(t *testing.T) {
 		for i, files := range []map[string][]byte{trusted, signing, retired} {
 			generation := string(rune('1' + i))
 			f.succeed(files, generation)
-			time.Sleep(2 * rotationSpread)
-			synctest.Wait()
+			synctest.Sleep(2 * rotationSpread)
 			f.mu.Lock()
 			if f.annotated != generation {
 				t.Errorf("step %s: the node reported %q", generation, f.annotated)

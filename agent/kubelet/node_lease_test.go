@@ -84,8 +84,7 @@ func TestDeadConnectionIsClosed(t *testing.T) {
 			serverState{log: slog.New(slog.DiscardHandler)}, &nodeObject{name: "n1"}, 4*time.Second)
 		done := make(chan error, 1)
 		go func() { done <- c.run(ctx) }()
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		if _, err := client.CoordinationV1().Leases("kube-node-lease").Get(ctx, "n1", metav1.GetOptions{}); err != nil || closed != 1 {
 			t.Errorf("closed %d times, then %v", closed, err)
 		}

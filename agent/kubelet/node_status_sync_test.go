@@ -172,8 +172,7 @@ func TestNetworkComesAndGoes(t *testing.T) {
 			t.Errorf("network is not ready: %v", err)
 		}
 		k.rt.SetNetwork("no plugin")
-		time.Sleep(checkPeriod)
-		synctest.Wait()
+		synctest.Sleep(checkPeriod)
 		if got := readiness(k.node()); !strings.Contains(got, "False container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:no plugin") {
 			t.Errorf("Ready condition without a network: %s", got)
 		}
@@ -190,8 +189,7 @@ func TestNetworkComesAndGoes(t *testing.T) {
 			t.Errorf("Ready condition after the network is back: %s", got)
 		}
 		k.rt.Fail("Status", errors.New("gone"))
-		time.Sleep(checkPeriod)
-		synctest.Wait()
+		synctest.Sleep(checkPeriod)
 		if events := strings.Join(k.said(), "\n"); strings.Count(events, "Normal NodeNotReady ") != 2 {
 			t.Errorf("events:\n%s", events)
 		}
@@ -208,13 +206,11 @@ func TestReadyIsOfThisRun(t *testing.T) {
 			t.Error("OnReady was called because of the previous run's status")
 		}
 		k.rt.SetNetwork("")
-		time.Sleep(checkPeriod)
-		synctest.Wait()
+		synctest.Sleep(checkPeriod)
 		k.rt.SetNetwork("gone again")
 		time.Sleep(checkPeriod)
 		k.rt.SetNetwork("")
-		time.Sleep(checkPeriod)
-		synctest.Wait()
+		synctest.Sleep(checkPeriod)
 		if k.ready != 1 {
 			t.Errorf("OnReady was called %d times, want once", k.ready)
 		}
@@ -242,8 +238,7 @@ func TestStatusIsTriedAgain(t *testing.T) {
 		})
 		k.rt.AddImage("new:v1")
 		k.images <- struct{}{}
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		if images := k.node().Status.Images; failures >= 0 || len(images) != 1 {
 			t.Errorf("images after the failures: %v", images)
 		}
@@ -361,8 +356,7 @@ func TestReadyWithoutServer(t *testing.T) {
 				defer synctest.Wait()
 				defer cancel()
 				go a.nodeStatus.run(ctx)
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				synctest.Sleep(time.Minute)
 				if ready != c.want {
 					t.Errorf("ready %d times, want %d", ready, c.want)
 				}

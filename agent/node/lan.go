@@ -68,8 +68,8 @@ func lastingName(pod *corev1.Pod) string {
 		return name + "-" + pod.Spec.NodeName
 	case "Job": // a CronJob appends the time, and each run would take another lease
 		const digits = 8
-		if i := strings.LastIndex(name, "-"); i > 0 && len(name)-i > digits && strings.Trim(name[i+1:], "0123456789") == "" {
-			return name[:i]
+		if base, suffix, _ := strings.CutLast(name, "-"); base != "" && len(suffix) >= digits && strings.Trim(suffix, "0123456789") == "" {
+			return base
 		}
 	}
 	return name

@@ -174,8 +174,7 @@ func TestWhatPodsNeed(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		s.fail(nil)
-		time.Sleep(2 * longestPing)
-		synctest.Wait()
+		synctest.Sleep(2 * longestPing)
 		if p.told != 1 {
 			t.Errorf("notified %d times of the changed config map", p.told)
 		}
@@ -248,8 +247,7 @@ func TestWhatNobodyNeeds(t *testing.T) {
 				remove("b")
 				p.source.Untrack("uid-a")
 			}
-			time.Sleep(lazily)
-			synctest.Wait()
+			synctest.Sleep(lazily)
 			if got := kept(); len(got) > 0 {
 				t.Errorf("kept %v without any pods", got)
 			}

@@ -54,8 +54,7 @@ func TestDamagedFile(t *testing.T) {
 				b.start(s)
 				time.Sleep(time.Minute)
 				s.fail(nil)
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				synctest.Sleep(time.Minute)
 				b.expectPods("ns/a")
 				b.stop()
 				if n := len(b.log.with("offline store was damaged")); n != 1 {
@@ -81,8 +80,7 @@ func TestPowerCut(t *testing.T) {
 		b := newBox(t)
 		s := newServer(newPod("p0"))
 		b.start(s)
-		time.Sleep(lazily)
-		synctest.Wait()
+		synctest.Sleep(lazily)
 		cut := func() *box {
 			data, err := os.ReadFile(filepath.Join(b.dir, fileName))
 			if err != nil {
@@ -100,8 +98,7 @@ func TestPowerCut(t *testing.T) {
 			s.add(t, newPod(fmt.Sprint("p", i)), newService(fmt.Sprint("s", i)))
 			synctest.Wait()
 			early := cut()
-			time.Sleep(promptly)
-			synctest.Wait()
+			synctest.Sleep(promptly)
 			late := cut()
 			away := newServer()
 			away.fail(errRefused)
@@ -144,8 +141,7 @@ func TestRollingEndpoints(t *testing.T) {
 		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n2", ResourceVersion: "1"}}
 		s := newServer(node, slice(1, 0))
 		b.start(s)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		before := b.transactions()
 		slices := discoveryv1.SchemeGroupVersion.WithResource("endpointslices")
 		for i := range 100 {
@@ -154,8 +150,7 @@ func TestRollingEndpoints(t *testing.T) {
 			}
 			time.Sleep(200 * time.Millisecond)
 		}
-		time.Sleep(lazily)
-		synctest.Wait()
+		synctest.Sleep(lazily)
 		if n := b.transactions() - before; n < 3 || n > 5 {
 			t.Errorf("%d writes for 100 changes in 20 s", n)
 		}
@@ -193,14 +188,12 @@ func TestDiskThatFails(t *testing.T) {
 			}
 			return []byte("value"), nil
 		})
-		time.Sleep(5 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Minute)
 		if n := len(b.log.with("cannot write")); n < 4 || n > 5 {
 			t.Errorf("%d lines in five minutes", n)
 		}
 		fails = false
-		time.Sleep(lazily)
-		synctest.Wait()
+		synctest.Sleep(lazily)
 		if got, ok, err := b.store.file.get(slot{bucketConfig, "ns/x"}); string(got) != "value" || !ok || err != nil {
 			t.Errorf("%q %v %v", got, ok, err)
 		}

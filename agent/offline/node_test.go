@@ -147,8 +147,7 @@ func TestBoxRestartsWithoutItsServer(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.boot()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		if got := n.running(); len(got) != 3 || n.status("web").Phase != corev1.PodRunning {
 			t.Fatalf("running: %v, web %+v", got, n.status("web"))
 		}
@@ -157,8 +156,7 @@ func TestBoxRestartsWithoutItsServer(t *testing.T) {
 		// Without the API, a finished job stays finished, and a crashed container is restarted.
 		n.rt.Exit("ns", "job", "main", 0, "Completed")
 		n.rt.Exit("ns", "web", "main", 1, "Error")
-		time.Sleep(10 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Minute)
 		if got := n.running(); got["web"] != 1 || got["job"] != 0 {
 			t.Errorf("running without a server: %v", got)
 		}
@@ -180,8 +178,7 @@ func TestBoxRestartsWithoutItsServer(t *testing.T) {
 			n.rt.KillSandbox("ns", name)
 		}
 		n.boot()
-		time.Sleep(10 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Minute)
 		if got := n.running(); got["web"] != 1 || got["job"] != 0 || got["unknown"] != 1 {
 			t.Errorf("running after the restart: %v", got)
 		}
@@ -194,8 +191,7 @@ func TestBoxRestartsWithoutItsServer(t *testing.T) {
 		time.Sleep(2 * longestPing)
 		<-n.store.ServerRecovered()
 		n.m.ServerRecovered() // called by the kubelet in production
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		if got := n.running(); got["web"] != 1 || len(got) != 1 {
 			t.Errorf("running with the server back: %v", got)
 		}

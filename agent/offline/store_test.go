@@ -112,8 +112,7 @@ func TestNothingKnown(t *testing.T) {
 		s.fail(nil)
 		time.Sleep(2 * longestPing)
 		b.expectPods("ns/a")
-		time.Sleep(2 * lazily)
-		synctest.Wait()
+		synctest.Sleep(2 * lazily)
 		if !b.store.Complete() {
 			t.Error("the store is incomplete")
 		}

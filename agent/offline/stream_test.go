@@ -125,8 +125,7 @@ func TestStreamedLists(t *testing.T) {
 		time.Sleep(time.Hour)
 		expect("ns/b ns/c")
 		s.set(nil, "b", "c")
-		time.Sleep(2 * longestPing)
-		synctest.Wait()
+		synctest.Sleep(2 * longestPing)
 		s.mu.Lock()
 		if len(s.cut) != 1 {
 			t.Errorf("%d watches when the server was back", len(s.cut))

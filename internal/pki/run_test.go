@@ -27,8 +27,7 @@ func TestRunRenewsWithoutHandshakes(t *testing.T) {
 		if c.current.Load() != before {
 			t.Error("renewed although the time is not known")
 		}
-		time.Sleep(time.Until(Epoch.Add(DefaultLifetime/3*2 + checkInterval)))
-		synctest.Wait()
+		synctest.Sleep(time.Until(Epoch.Add(DefaultLifetime/3*2 + checkInterval)))
 		if c.current.Load() == before {
 			t.Error("not renewed")
 		}

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"syscall"
 	"time"
+	"uuid"
 
 	task "github.com/containerd/containerd/api/runtime/task/v3"
 	"github.com/containerd/containerd/v2/core/content"
@@ -28,7 +29,6 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/ttrpc"
-	"github.com/google/uuid"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"go.etcd.io/bbolt"
@@ -252,7 +252,9 @@ func (l Layout) blobs() string {
 // removeDamagedID lets containerd make a new ID for itself, which nothing refers to. With an invalid one, CRI has no status.
 func (l Layout) removeDamagedID() error {
 	path := filepath.Join(l.Root, "io.containerd.grpc.v1.introspection", "uuid")
-	if text, err := os.ReadFile(path); err != nil || uuid.Validate(string(text)) == nil {
+	if text, err := os.ReadFile(path); err != nil {
+		return nil
+	} else if _, err := uuid.Parse(string(text)); err == nil {
 		return nil
 	}
 	return os.Remove(path)

@@ -78,8 +78,7 @@ func TestIdleGoroutines(t *testing.T) {
 			e.API.Unserve("resource.k8s.io")
 			return build(e)
 		})
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		idle := runtime.NumGoroutine() - before
 		t.Logf("%d goroutines while idle", idle)
 		if idle > 418 {

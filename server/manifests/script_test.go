@@ -232,8 +232,7 @@ func (s *script) sleep(cmd, duration string) error {
 	}
 	synctest.Wait()
 	before := s.store.Revision()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	if cmd == "sleep" {
 		return nil
 	}

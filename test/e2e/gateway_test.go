@@ -76,18 +76,14 @@ func TestGatewayConformance(t *testing.T) {
 		t.Skip("takes long to build and run; see make test-gateway")
 	}
 	suite := referee(t, ".", "gateway.test")
-	echo := referee(t, "sigs.k8s.io/gateway-api/conformance/echo-basic", "echo-basic")
+	echo, err := os.ReadFile(referee(t, "sigs.k8s.io/gateway-api-conformance-images/echo-basic", "echo-basic"))
+	if err != nil {
+		t.Fatal(err)
+	}
 	server := host.New(t, host.Config{Network: host.NewNetwork(t)})
 	server.Start("--enable", "gateway-api", "--load-balancer-pool", "192.0.2.200-192.0.2.250")
-	for name, program := range map[string]string{
-		"gateway-api/echo-basic:v1.5.1": echo, "gateway-api/echo-basic:v1.6.0-dev.2": echo, "gateway-api/echo-basic:v1.6.0-dev.3": echo,
-		"coredns/coredns:v1.12.2": referee(t, "./dns", "gateway-dns"),
-	} {
-		data, err := os.ReadFile(program)
-		if err != nil {
-			t.Fatal(err)
-		}
-		archive, err := image.Image{Name: "registry.k8s.io/" + name, Arch: runtime.GOARCH, Entrypoint: []string{"/echo"}, Files: []image.File{{Name: "echo", Mode: 0o755, Data: data}}}.Archive()
+	for _, tag := range []string{"v0.1.0", "v0.2.0"} {
+		archive, err := image.Image{Name: "registry.k8s.io/gateway-api/conformance/echo-basic:" + tag, Arch: runtime.GOARCH, Entrypoint: []string{"/echo"}, Files: []image.File{{Name: "echo", Mode: 0o755, Data: echo}}}.Archive()
 		path := filepath.Join(server.Dir, "image.tar")
 		if err == nil {
 			err = os.WriteFile(path, archive, 0o600)

@@ -35,9 +35,6 @@ func find(name string) (program, error) {
 	return program{}, fmt.Errorf("there is no program %q in programs.txt", name)
 }
 
-// toolchains has the versions of Go for the directories that need a newer one than Skiff.
-var toolchains = map[string]string{"go127": "go1.27.3", "kubectlnext": "go1.27.3"}
-
 // building lets one program be built at a time, so that the next one finds their common packages in
 // the cache.
 var building sync.Mutex
@@ -54,7 +51,7 @@ func build(name string) (string, error) {
 		return output("../../scripts/conda", p.conda...)
 	}
 	ldflags := strings.Join(append([]string{"-s -w"}, p.symbols...), " -X ")
-	return p.run("../../scripts/cached-binary", p.dir, p.pkg, name, ldflags)
+	return output("../../scripts/cached-binary", p.dir, p.pkg, name, ldflags)
 }
 
 // sources returns the directory of a program's module.
@@ -63,20 +60,10 @@ func sources(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err := p.run("go", "mod", "download", "-C", p.dir, p.module); err != nil {
+	if _, err := output("go", "mod", "download", "-C", p.dir, p.module); err != nil {
 		return "", err
 	}
-	return p.run("go", "list", "-C", p.dir, "-m", "-f", "{{.Dir}}", p.module)
-}
-
-// run runs a command with the program's version of Go.
-func (p program) run(command ...string) (string, error) {
-	if toolchain := toolchains[p.dir]; toolchain != "" {
-		// No package that Skiff's compiler has cached can be used, so compile fast: without optimizations.
-		flags := os.Getenv("GOFLAGS") + " '-gcflags=all=-dwarf=false -N -l'"
-		return output("env", append([]string{"GOTOOLCHAIN=" + toolchain, "GOFLAGS=" + flags}, command...)...)
-	}
-	return output(command[0], command[1:]...)
+	return output("go", "list", "-C", p.dir, "-m", "-f", "{{.Dir}}", p.module)
 }
 
 func output(name string, args ...string) (string, error) {

@@ -25,8 +25,7 @@ func TestSlicesOfDriverThatIsGone(t *testing.T) {
 		})
 		after := func(d time.Duration, want ...string) {
 			t.Helper()
-			time.Sleep(d)
-			synctest.Wait()
+			synctest.Sleep(d)
 			var got []string
 			for _, a := range n.client.Actions() {
 				selector := a.(clienttesting.DeleteCollectionAction).GetListRestrictions().Fields

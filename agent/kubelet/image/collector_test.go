@@ -160,11 +160,9 @@ func TestMaximumAge(t *testing.T) {
 		done := make(chan struct{})
 		go func() { defer close(done); _ = c.Run(ctx) }()
 		s.used = []string{s.id("b")}
-		time.Sleep(23 * time.Hour)
-		synctest.Wait()
+		synctest.Sleep(23 * time.Hour)
 		before := s.images()
-		time.Sleep(2 * time.Hour)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Hour)
 		if after := s.images(); len(before) != 3 || !slices.Equal(after, []string{"b", "preloaded"}) {
 			t.Errorf("after 23 hours %v, after 25 hours %v", before, after)
 		}

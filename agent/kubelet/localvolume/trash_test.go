@@ -26,8 +26,7 @@ func (n *node) place(name string) place { return place{directory(n.dir), name} }
 
 // pass lets virtual time pass.
 func pass(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 func TestUndelete(t *testing.T) {

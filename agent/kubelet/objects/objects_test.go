@@ -101,8 +101,7 @@ func TestImmutableIsReadOnce(t *testing.T) {
 		s := NewWatched(client, nil, slog.New(slog.DiscardHandler))
 		defer s.Close()
 		s.Track(pod())
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		for _, a := range client.Actions() {
 			if a.GetVerb() == "watch" && a.GetResource().Resource == "configmaps" {
 				t.Error("an immutable ConfigMap is watched")

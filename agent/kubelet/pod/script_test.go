@@ -100,8 +100,7 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 		if err != nil {
 			return fail(err)
 		}
-		time.Sleep(d)
-		synctest.Wait()
+		synctest.Sleep(d)
 		return ""
 	case "delete": // delete NAME [GRACE]
 		return fail(w.delete(args[1:]))

@@ -76,8 +76,7 @@ func (h *harness) get() (Credentials, error) { return h.Credentials(h.t.Context(
 
 func (h *harness) after(d time.Duration, requests int, events ...string) {
 	h.t.Helper()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.created != requests || !slices.Equal(h.events, events) {

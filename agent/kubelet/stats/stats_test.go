@@ -133,8 +133,7 @@ func TestRates(t *testing.T) {
 				t.Errorf("after %v: %d nanocores in %v, want %d in %v", step.after, nanocores, window, step.nanocores, step.window)
 			}
 		}
-		time.Sleep(maxWindow)
-		synctest.Wait()
+		synctest.Sleep(maxWindow)
 		if b.rates.used != nil {
 			t.Error("the last measurement was kept")
 		}

@@ -43,19 +43,16 @@ func TestCalm(t *testing.T) {
 		time.Sleep(time.Second)
 		now.allocated += 100 << 20
 		p.adjust()
-		time.Sleep(interval + time.Second)
-		synctest.Wait()
+		synctest.Sleep(interval + time.Second)
 		if want := []int{maxPercent, minPercent}; !slices.Equal(set, want) {
 			t.Errorf("set to %v, want %v", set, want)
 		}
 		if released != 1 {
 			t.Errorf("handed back %d times after the burst", released)
 		}
-		time.Sleep(afterBurst)
-		synctest.Wait()
+		synctest.Sleep(afterBurst)
 		before := looked
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		if looked != before || released != 2 {
 			t.Errorf("looked %d times at rest, handed back %d times", looked-before, released)
 		}
@@ -71,8 +68,7 @@ func TestLightWork(t *testing.T) {
 		p.release = func() { t.Error("a collection was forced") }
 		p.again = time.AfterFunc(interval, p.idle)
 		for range 10 {
-			time.Sleep(3 * interval)
-			synctest.Wait()
+			synctest.Sleep(3 * interval)
 			now.allocated += 10 << 20
 			p.adjust()
 			time.Sleep(time.Microsecond)

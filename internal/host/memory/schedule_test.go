@@ -11,13 +11,11 @@ func TestSettle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		released := 0
 		releaseLater(func() error { released++; return errors.New("a kernel without /proc") })
-		time.Sleep(startupTime - time.Nanosecond)
-		synctest.Wait()
+		synctest.Sleep(startupTime - time.Nanosecond)
 		if released != 0 {
 			t.Error("released during the startup work")
 		}
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		if released != 1 {
 			t.Errorf("released %d times, want once", released)
 		}

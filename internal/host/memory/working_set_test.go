@@ -42,8 +42,7 @@ func TestWorkingSet(t *testing.T) {
 				t.Error("a value in use has expired")
 			}
 		}
-		time.Sleep(2*IdleTime + time.Second)
-		synctest.Wait()
+		synctest.Sleep(2*IdleTime + time.Second)
 		if _, ok := slots[0].Load(set); ok || set.slots != nil {
 			t.Error("idle values are kept")
 		}

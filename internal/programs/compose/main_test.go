@@ -41,7 +41,7 @@ func TestHostileProjects(t *testing.T) {
 		"COMPOSE_FILE":    {service, "COMPOSE_FILE=../outer", "outside of the project's folder"},
 		"download":        {"include: [oci://example.com/project]", "", "is not downloaded"},
 		"cycle":           {"include: [compose.yaml]", "", "includes itself"},
-		"wrong type":      {service + "    extends: {file: [], service: a}", "", "wrong type"},
+		"wrong type":      {service + "    extends: {file: [], service: a}", "", "must be a string"},
 		"large":           {service + strings.Repeat("#", compose.MaxFileSize), "", "larger than 1 MiB"},
 		"anchors":         {"x-0: &a0 [x]\n" + doubling("x-%[1]d: &a%[1]d [*a%[2]d, *a%[2]d]\n") + service, "", ""},
 		"variables":       {service, "V0=xxxxxxxx\n" + doubling("V%[1]d=$V%[2]d$V%[2]d\n"), "MiB of memory"},

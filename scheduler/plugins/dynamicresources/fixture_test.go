@@ -235,8 +235,7 @@ func (c *cluster) podWithLimits(name, limits string, spec ...string) {
 // settle waits for longer than the scheduler's backoff, but not for its periodic retry, so that a missing
 // queueing hint fails a test.
 func settle() {
-	time.Sleep(15 * time.Second)
-	synctest.Wait()
+	synctest.Sleep(15 * time.Second)
 }
 
 func (c *cluster) getPod(name string) *corev1.Pod {

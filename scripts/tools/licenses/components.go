@@ -150,9 +150,9 @@ func (inv inventory) addDashboard() error {
 		return fmt.Errorf("%s/package-lock.json: %w", web, err)
 	}
 	for path, p := range lock.Packages {
-		if i := strings.LastIndex(path, "node_modules/"); i >= 0 && !p.Dev {
+		if _, name, found := strings.CutLast(path, "node_modules/"); found && !p.Dev {
 			dir := filepath.Join(web, path)
-			inv.add(path[i+len("node_modules/"):], p.Version, "dashboard", dir, dir)
+			inv.add(name, p.Version, "dashboard", dir, dir)
 		}
 	}
 	return nil

@@ -147,6 +147,5 @@ func (s *server) used() string {
 
 // settle waits until the controller has counted again.
 func settle() {
-	time.Sleep(15 * time.Second)
-	synctest.Wait()
+	synctest.Sleep(15 * time.Second)
 }

@@ -43,8 +43,7 @@ func TestBatches(t *testing.T) {
 			t.Fatalf("sent immediately: %q", r.got)
 		}
 		q.add(nil, []byte("b"))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		if strings.Join(r.got, "") != "ab" || r.batches != 1 {
 			t.Fatalf("%q in %d batches", r.got, r.batches)
 		}
@@ -77,8 +76,7 @@ func TestFullDisk(t *testing.T) {
 			t.Fatalf("%d sent, %d waiting, %d lost", len(r.got), len(q.pending), q.lost)
 		}
 		r.err = nil
-		time.Sleep(maxRetry)
-		synctest.Wait()
+		synctest.Sleep(maxRetry)
 		if len(r.got) != 10 || len(q.pending) != 0 || q.bytes != 0 || q.timer != nil {
 			t.Fatalf("%d sent, %d waiting with %d bytes", len(r.got), len(q.pending), q.bytes)
 		}

@@ -87,8 +87,7 @@ func TestEachServer(t *testing.T) {
 		}
 		expect := func(when string, one, two, three int) {
 			t.Helper()
-			time.Sleep(30 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(30 * time.Second)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if want := (map[string]int{"one": one, "two": two, "three": three}); s.taken["one"] != one || s.taken["two"] != two || s.taken["three"] != three {
@@ -116,8 +115,7 @@ func TestEachServer(t *testing.T) {
 		}
 		// The removed address may be the one that was used for the tunnel.
 		s.end("one")
-		time.Sleep(30 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(30 * time.Second)
 		if s.sessions["one"].IsClosed() || s.sessions["three"].IsClosed() {
 			t.Error("a server has no tunnel")
 		}

@@ -116,8 +116,7 @@ func TestSigns(t *testing.T) {
 					t.Errorf("failed with %q, want %q", msg, c.failed)
 				}
 				// Old requests are always deleted.
-				time.Sleep(25 * time.Hour)
-				synctest.Wait()
+				synctest.Sleep(25 * time.Hour)
 				if _, err := csrs.Get(t.Context(), "r", metav1.GetOptions{}); !apierrors.IsNotFound(err) {
 					t.Errorf("after a day: %v", err)
 				}

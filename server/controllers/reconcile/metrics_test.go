@@ -52,8 +52,7 @@ func TestMetrics(t *testing.T) {
 		go func() {
 			ended <- reconcile.Run(ctx, reconcile.Config{Logger: slog.New(slog.DiscardHandler), Metrics: metrics}, []reconcile.Controller{loop})
 		}()
-		time.Sleep(14 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(14 * time.Second)
 		check("while b is processed",
 			`workqueue_depth{name="test"} 2`, // c, and a again
 			`workqueue_adds_total{name="test"} 4`,
@@ -63,8 +62,7 @@ func TestMetrics(t *testing.T) {
 			`workqueue_work_duration_seconds_count{name="test"} 1`,
 			`skiff_controller_reconciles_total{controller="test",result="error"} 1`,
 		)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		check("after all keys were processed",
 			`workqueue_depth{name="test"} 0`,
 			`workqueue_unfinished_work_seconds{name="test"} 0`,

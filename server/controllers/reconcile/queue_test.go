@@ -194,8 +194,7 @@ func TestQueueDelays(t *testing.T) {
 		q.addAfter("late", time.Hour)
 		q.addAfter("early", time.Minute)
 		q.addAfter("late", 2*time.Hour) // the earlier time is kept
-		time.Sleep(3 * time.Hour)
-		synctest.Wait()
+		synctest.Sleep(3 * time.Hour)
 		if got := r.got(); !slices.Equal(got, []string{"early", "late"}) {
 			t.Fatalf("got %v", got)
 		}
@@ -215,8 +214,7 @@ func TestReconcileReplacesItsDelay(t *testing.T) {
 		q.start()
 		q.addAfter("a", time.Hour)
 		q.add("a")
-		time.Sleep(2 * time.Hour)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Hour)
 		if got := r.got(); len(got) != 1 {
 			t.Errorf("a was processed %d times, want 1", len(got))
 		}
@@ -268,8 +266,7 @@ func TestClockJump(t *testing.T) {
 			t.Errorf("after the clock was set: got %v", got)
 		}
 		q.addAfter("next", time.Hour)
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		if got := r.got(); !slices.Equal(got, []string{"weekly", "next"}) {
 			t.Errorf("an hour later: got %v", got)
 		}

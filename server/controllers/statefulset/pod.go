@@ -17,15 +17,12 @@ import (
 // parentNameAndOrdinal splits a pod's name into the StatefulSet's name and the ordinal. The ordinal
 // is -1 if the name has none.
 func parentNameAndOrdinal(name string) (string, int) {
-	i := strings.LastIndexByte(name, '-')
-	if i < 0 {
-		return "", -1
-	}
-	n, err := strconv.ParseUint(name[i+1:], 10, 31)
+	parent, ordinal, _ := strings.CutLast(name, "-")
+	n, err := strconv.ParseUint(ordinal, 10, 31)
 	if err != nil {
 		return "", -1
 	}
-	return name[:i], int(n)
+	return parent, int(n)
 }
 
 func ordinal(pod *corev1.Pod) int {

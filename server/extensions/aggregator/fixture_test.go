@@ -243,8 +243,7 @@ func (c *cluster) delete(path string) {
 
 // pass lets virtual time pass.
 func (c *cluster) pass(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 // serve starts an aggregated server for a service in the namespace shop. Like real ones, it only

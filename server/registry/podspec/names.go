@@ -112,9 +112,9 @@ func TrustBundleName(signer, name string, prefix bool) []string {
 
 // trustBundleSigner returns the signer in the name of a ClusterTrustBundle, or "".
 func trustBundleSigner(name string) string {
-	i := strings.LastIndex(name, ":")
-	if i < 0 {
+	signer, _, found := strings.CutLast(name, ":")
+	if !found {
 		return ""
 	}
-	return strings.ReplaceAll(name[:i], ":", "/")
+	return strings.ReplaceAll(signer, ":", "/")
 }

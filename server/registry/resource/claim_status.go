@@ -3,9 +3,8 @@ package resource
 import (
 	"context"
 	"slices"
-	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
 	resourcev1 "k8s.io/api/resource/v1"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -107,7 +106,10 @@ func (v *validator) deviceID(driver, pool, device string, share *string, fld *fi
 	v.driver(driver, fld.Child("driver"))
 	v.pool(pool, fld.Child("pool"))
 	v.label(device, fld.Child("device"))
-	if share != nil && (uuid.Validate(*share) != nil || len(*share) != 36 || *share != strings.ToLower(*share)) {
+	if share == nil {
+		return
+	}
+	if id, err := uuid.Parse(*share); err != nil || id.String() != *share {
 		v.invalid(fld.Child("shareID"), *share, "must be a lowercase UUID in 8-4-4-4-12 format")
 	}
 }

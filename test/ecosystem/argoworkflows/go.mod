@@ -1,6 +1,6 @@
 module skiff/test/ecosystem/argoworkflows
 
-go 1.26.6
+go 1.27.0
 
 tool (
 	github.com/argoproj/argo-workflows/v4/cmd/argoexec

@@ -1,6 +1,6 @@
 module skiff/test/ecosystem/jaeger
 
-go 1.26.6
+go 1.27.0
 
 tool (
 	github.com/jaegertracing/jaeger/cmd/all-in-one

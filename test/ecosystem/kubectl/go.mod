@@ -1,6 +1,6 @@
 module skiff/test/ecosystem/kubectl
 
-go 1.26.6
+go 1.27.0
 
 require k8s.io/kubectl v0.36.6
 

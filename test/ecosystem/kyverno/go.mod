@@ -1,6 +1,6 @@
 module skiff/test/ecosystem/kyverno
 
-go 1.26.6
+go 1.27.0
 
 tool (
 	github.com/kyverno/kyverno/cmd/background-controller
@@ -313,7 +313,8 @@ require (
 	go.uber.org/zap v1.28.0 // indirect
 	go.yaml.in/yaml/v2 v2.4.4 // indirect
 	go.yaml.in/yaml/v3 v3.0.6 // indirect
-	golang.org/x/crypto v0.56.0 // indirect
+	golang.org/x/crypto v0.60.0 // indirect
+	golang.org/x/crypto/openpgp v0.1.0-deprecated // indirect
 	golang.org/x/exp v0.0.0-20260410095643-746e56fc9e2f // indirect
 	golang.org/x/mod v0.42.0 // indirect
 	golang.org/x/net v0.64.0 // indirect
@@ -356,15 +357,9 @@ require (
 	sigs.k8s.io/kustomize/kyaml v0.21.1 // indirect
 	sigs.k8s.io/randfill v1.0.0 // indirect
 	sigs.k8s.io/release-utils v0.12.4 // indirect
-	sigs.k8s.io/structured-merge-diff/v6 v6.4.0 // indirect
+	sigs.k8s.io/structured-merge-diff/v6 v6.4.2 // indirect
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )
 
 // As in Kyverno's own go.mod.
 replace k8s.io/pod-security-admission => github.com/kyverno/pod-security-admission v0.0.0-20251031094455-46f20778634f
-
-// Newer than in ../cilium, with which this module shares client-go 0.36.
-exclude sigs.k8s.io/structured-merge-diff/v6 v6.4.2
-
-// It lacks the package openpgp, which Sigstore imports.
-exclude golang.org/x/crypto v0.60.0

@@ -45,7 +45,7 @@ type translator struct {
 // Project converts a project, or says why it does not.
 func Project(request compose.Request, read compose.Reader) (result *compose.Result, refusal *compose.Refusal) {
 	defer func() {
-		if err := recover(); err != nil { // the library asserts types before it has validated them
+		if err := recover(); err != nil { // the library works on values before it has validated their types
 			result, refusal = nil, &compose.Refusal{Reasons: lines([]string{fmt.Sprint("a value in the file has the wrong type: ", err)})}
 		}
 	}()

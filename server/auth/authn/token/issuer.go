@@ -11,10 +11,10 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+	"uuid"
 
 	jose "github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
-	"github.com/google/uuid"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -166,7 +166,7 @@ func (i *Issuer) Issue(ctx context.Context, req *authenticationv1.TokenRequest, 
 			IssuedAt:  jwt.NewNumericDate(now),
 			NotBefore: jwt.NewNumericDate(now),
 			Expiry:    jwt.NewNumericDate(expires),
-			ID:        uuid.NewString(),
+			ID:        uuid.New().String(),
 		},
 		Kubernetes: &kubernetesClaims{
 			Namespace:      sa.Namespace,

@@ -68,8 +68,8 @@ func (a *ACME) applies(host string, r *Request) bool {
 	if a.Email == "" || r == nil || !r.Public || strings.HasPrefix(host, "*.") && a.DNSWebhook == "" {
 		return false
 	}
-	dot := strings.LastIndexByte(host, '.')
-	return a.Server != LetsEncrypt || dot >= 0 && !slices.Contains(privateDomains, host[dot+1:])
+	_, tld, hasDot := strings.CutLast(host, ".")
+	return a.Server != LetsEncrypt || hasDot && !slices.Contains(privateDomains, tld)
 }
 
 // obstacle returns the end of a sentence that says why a host for which ACME does not apply cannot use it, if that needs saying.

@@ -74,8 +74,7 @@ func (s *session) command(cmd, rest string, ar *txtar.Archive) error {
 		}
 		synctest.Wait()
 		before := s.api.Writes()
-		time.Sleep(d)
-		synctest.Wait()
+		synctest.Sleep(d)
 		if n := s.api.Writes() - before; cmd == "quiet" && n > 0 {
 			return fmt.Errorf("%d unexpected writes", n)
 		}
@@ -189,8 +188,7 @@ func (s *session) expect(ar *txtar.Archive, name, plural string, paths []string)
 			if got == want {
 				break
 			}
-			time.Sleep(10 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(10 * time.Second)
 			got = s.table(plural, paths)
 		}
 	}
@@ -223,8 +221,7 @@ func (s *session) count(plural, want string) error {
 		if s.fault == nil || tries == 60 {
 			return fmt.Errorf("got %d", got)
 		}
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 	}
 }
 
