@@ -89,9 +89,9 @@ func TestForwardAuthOptions(t *testing.T) {
 	f.configure(`routes: [{filters: [` + authFilter("traefik", `page: {backend: {service: web}, host: "${host}", uri: "/page/${status}", statuses: [[401, 403]], rewrites: {401: 302}}`) + `]}]`)
 	f.expect(f.ask("POST h/a", "Answer: 401"), "302 Found", "GET h /page/401")
 	f.expect(f.ask("POST h/a", "Answer: 403"), "403 Forbidden", "GET h /page/403")
-	f.configure(`routes: [{filters: [` + authFilter("envoy", "maxBody: 4, allHeaders: true, onlyHeaders: [Answer]") + `]}]`)
+	f.configure(`routes: [{filters: [` + authFilter("envoy", "maxBody: 4, onlyHeaders: [Answer]") + `]}]`)
 	f.expect(f.ask("POST h/", "Answer: 403", "Cookie: secret", "Content-Length: 4", "", "data"), "403", "\ndata", "!secret")
-	f.expect(f.ask("POST h/", "Answer: 200", "Content-Length: 4", "", "data"), "POST h /", "\ndata", `"X-Role":["cook"]`)
+	f.expect(f.ask("POST h/", "Answer: 200", "Content-Length: 4", "", "data"), "POST h /", "\ndata", "!X-Role")
 	f.expect(f.ask("POST h/", "Answer: 200", "Content-Length: 5", "", "large"), "413")
 }
 

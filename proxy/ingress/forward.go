@@ -119,6 +119,9 @@ func (f *forwarding) RoundTrip(r *http.Request) (resp *http.Response, err error)
 		transports, preferred = own, cmp.Or(preferred, f.connection().endpoint())
 		defer func() { f.connection().setEndpoint(f.chosen) }()
 	}
+	if f.route.Retry != nil {
+		return f.sendWithRetries(r, transports, preferred)
+	}
 	err = errNoEndpoints
 	for e := range f.s.endpoints.attempts(r.Context(), f.backend, preferred) {
 		if f.chosen != "" {

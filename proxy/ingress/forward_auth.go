@@ -141,7 +141,7 @@ func (x *exchange) acceptIdentity(f *filter, resp *http.Response) {
 	removeHopHeaders(resp.Header)
 	for name, values := range resp.Header {
 		isOwn := name == "Host" || name == "Date" || name == "Set-Cookie" || strings.HasPrefix(name, "Content-")
-		if !isOwn && (auth.AllHeaders || f.pattern != nil && x.matchString(f.pattern, name)) {
+		if !isOwn && f.pattern != nil && x.matchString(f.pattern, name) {
 			x.setRequestHeader(name, values...)
 			x.expanded += connlimit.HeadSize("", http.Header{name: values})
 		}

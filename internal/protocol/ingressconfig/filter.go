@@ -83,10 +83,9 @@ type ForwardAuth struct {
 	MaxBody int64 `json:"maxBody,omitempty"`
 
 	// Identity has the headers that the backend gets after a request is allowed, and never from the client. IdentityPattern is
-	// the same for the headers of the service's response whose names match it. With AllHeaders, the backend gets all of them.
+	// the same for the headers of the service's response whose names match it.
 	Identity        []HeaderSource `json:"identity,omitempty"`
 	IdentityPattern string         `json:"identityPattern,omitempty"`
-	AllHeaders      bool           `json:"allHeaders,omitempty"`
 	// Cookies are the names of those that the service may set for an allowed request, or *.
 	Cookies []string `json:"cookies,omitempty"`
 

@@ -51,6 +51,19 @@ type Route struct {
 	Backends []Backend `json:"backends,omitempty"`
 	Affinity *Affinity `json:"affinity,omitempty"`
 	Timeouts Timeouts  `json:"timeouts,omitzero"`
+	Retry    *Retry    `json:"retry,omitempty"`
+}
+
+// Retry says when a request is sent again. Without it, up to three endpoints are tried at once after a connection has failed.
+type Retry struct {
+	// Retries is the number of attempts after the first one.
+	Retries int `json:"retries"`
+	// Statuses are those of the responses that count as failures.
+	Statuses []int `json:"statuses,omitempty"`
+	// Backoff is the shortest pause between attempts.
+	Backoff time.Duration `json:"backoff,omitempty"`
+	// Timeout is for each attempt, including the body of its response. 0 means none.
+	Timeout time.Duration `json:"timeout,omitempty"`
 }
 
 // MatchType says how a value is compared.

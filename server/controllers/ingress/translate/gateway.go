@@ -126,6 +126,9 @@ func (g *Gateway) checkSpec() *Problem {
 		if ptr.Deref(a.Type, gatewayv1.IPAddressType) != gatewayv1.IPAddressType || err != nil && a.Value != "" {
 			return problem(gatewayv1.GatewayReasonUnsupportedAddress, "Only addresses of type IPAddress are supported")
 		}
+		if a.Routability != gatewayv1.GatewayAddressRoutabilityDefault {
+			return problem(gatewayv1.GatewayReasonUnsupportedAddress, "Addresses are reachable from outside the cluster: remove their routability")
+		}
 		if err == nil {
 			g.HasLoadBalancer, g.Addresses = true, append(g.Addresses, ip)
 		}

@@ -45,13 +45,31 @@ func (c *ruleContext) httpRule(from gatewayv1.HTTPRouteRule) ingressconfig.Route
 		}
 		r.Backends = append(r.Backends, b)
 	}
-	if from.Retry != nil || from.SessionPersistence != nil {
-		c.reject(r, errors.New("retry and sessionPersistence are not supported"))
+	//lint:ignore SA1019 manifests still have it
+	if from.SessionPersistence != nil {
+		c.reject(r, errors.New("sessionPersistence is not supported"))
 	}
-	// There is only one request to a backend, unless that fails at once.
 	timeouts := ptr.Deref(from.Timeouts, gatewayv1.HTTPRouteTimeouts{})
-	r.Timeouts.Request = cmp.Or(duration(timeouts.BackendRequest), duration(timeouts.Request))
+	if from.Retry != nil {
+		r.Retry, r.Timeouts.Request = retryOf(from.Retry, duration(timeouts.BackendRequest)), duration(timeouts.Request)
+	} else { // there is only one request to a backend, unless that fails at once
+		r.Timeouts.Request = cmp.Or(duration(timeouts.BackendRequest), duration(timeouts.Request))
+	}
 	return *r
+}
+
+const (
+	// maxRetries limits the work that one request causes the proxy, which tenants share.
+	maxRetries     = 10
+	defaultBackoff = 25 * time.Millisecond
+)
+
+// retryOf implements GEP-1731. timeout is for each attempt.
+func retryOf(from *gatewayv1.HTTPRouteRetry, timeout time.Duration) *ingressconfig.Retry {
+	return &ingressconfig.Retry{
+		Retries: min(max(0, ptr.Deref(from.Attempts, 1)), maxRetries), Backoff: cmp.Or(duration(from.Backoff), defaultBackoff), Timeout: timeout,
+		Statuses: convertAll(from.Codes, func(code gatewayv1.HTTPRouteRetryStatusCode) int { return int(code) }),
+	}
 }
 
 // duration returns 0 for nil. The schema has checked the format.

@@ -83,6 +83,9 @@ func (t *translator) checkListener(l *listener) error {
 	for _, option := range slices.Sorted(maps.Keys(ptr.Deref(l.spec.TLS, gatewayv1.ListenerTLSConfig{}).Options)) {
 		errs = append(errs, closure(o, string(option), fmt.Sprintf("the TLS option %s is not supported", option)))
 	}
+	if filters := ptr.Deref(l.spec.Filters, gatewayv1.ListenerFilters{}); len(filters.Requests) > 0 {
+		errs = append(errs, closure(o, "filters", fmt.Sprintf("the listener %s has filters, which are only supported in routes", l.spec.Name)))
+	}
 	const ranges = corev1.AnnotationLoadBalancerSourceRangesKey
 	if ptr.Deref(g.Object.Spec.Infrastructure, gatewayv1.GatewayInfrastructure{}).Annotations[ranges] != "" && !l.isForwarded() {
 		errs = append(errs, closure(g.object(), ranges, "the source ranges in spec.infrastructure need a Gateway with an address of its own"))
