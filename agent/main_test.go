@@ -75,7 +75,7 @@ func furnish() error {
 	if err != nil {
 		return err
 	}
-	link := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "lan0"}}
+	link := &netlink.Bridge{Name: "lan0"}
 	if err := errors.Join(netlink.LinkSetUp(lo), netlink.LinkAdd(link), netlink.LinkSetUp(link)); err != nil {
 		return err
 	}

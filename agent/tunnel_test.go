@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 )
@@ -13,7 +12,7 @@ import (
 func TestBelongsTo(t *testing.T) {
 	nodes := cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil)
 	for name, block := range map[string]string{"one": "10.42.1.0/24", "two": "10.42.2.0/24"} {
-		n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.NodeSpec{PodCIDRs: []string{block, "fd00:42:1::/64"}}}
+		n := &corev1.Node{Name: name, Spec: corev1.NodeSpec{PodCIDRs: []string{block, "fd00:42:1::/64"}}}
 		n.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "192.168.1.10"}, {Type: corev1.NodeInternalIP, Address: "127.0.0.1"}, {Type: corev1.NodeHostName, Address: "10.9.9.9"}}
 		if err := nodes.Add(n); err != nil {
 			t.Fatal(err)

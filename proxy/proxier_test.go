@@ -92,7 +92,7 @@ func startRules(t *testing.T, objects ...runtime.Object) (*fake.Clientset, *plan
 
 func svc(name, ip string, external ...string) *corev1.Service {
 	return &corev1.Service{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default"},
+		Name: name, Namespace: "default",
 		Spec: corev1.ServiceSpec{
 			ClusterIP: ip, ClusterIPs: []string{ip}, ExternalIPs: external,
 			Ports: []corev1.ServicePort{{Name: "http", Port: 80, Protocol: corev1.ProtocolTCP}},
@@ -102,9 +102,9 @@ func svc(name, ip string, external ...string) *corev1.Service {
 
 func slice(name, of string, addresses ...string) *discoveryv1.EndpointSlice {
 	s := &discoveryv1.EndpointSlice{
-		ObjectMeta:  metav1.ObjectMeta{Name: name, Namespace: "default", Labels: map[string]string{discoveryv1.LabelServiceName: of}},
+		Name: name, Namespace: "default", Labels: map[string]string{discoveryv1.LabelServiceName: of},
 		AddressType: discoveryv1.AddressTypeIPv4,
-		Ports:       []discoveryv1.EndpointPort{{Name: ptr.To("http"), Port: ptr.To[int32](8080)}},
+		Ports:       []discoveryv1.EndpointPort{{Name: new("http"), Port: ptr.To[int32](8080)}},
 	}
 	for _, a := range addresses {
 		s.Endpoints = append(s.Endpoints, discoveryv1.Endpoint{Addresses: []string{a}})
@@ -180,14 +180,14 @@ func TestReservedFollowsNodes(t *testing.T) {
 		return slices.DeleteFunc(slices.Clone(free), func(line string) bool { return slices.Contains(gone, strings.Fields(line)[0]) })
 	}
 	p.expect(t, free...)
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n2"}, Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "192.0.2.1"}}}}
+	node := &corev1.Node{Name: "n2", Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "192.0.2.1"}}}}
 	if _, err := client.CoreV1().Nodes().Create(t.Context(), node, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	ofNode := []string{"192.0.2.1:10250/TCP", "192.0.2.1:6443/TCP", "192.0.2.1:80/TCP"} // only that node forwards its address
 	p.expect(t, without(ofNode...)...)
 	servers := slice("kubernetes", "kubernetes", "192.0.2.2")
-	servers.Ports[0].Port = ptr.To(int32(6443))
+	servers.Ports[0].Port = new(int32(6443))
 	if _, err := client.DiscoveryV1().EndpointSlices("default").Create(t.Context(), servers, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -225,7 +225,7 @@ func TestRemovedRulesComeBack(t *testing.T) {
 
 func TestZoneIsTheNodesLabel(t *testing.T) {
 	node := func(zone string) *corev1.Node {
-		return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{corev1.LabelTopologyZone: zone}}}
+		return &corev1.Node{Name: "n1", Labels: map[string]string{corev1.LabelTopologyZone: zone}}
 	}
 	eps := slice("web-1", "web", "10.42.0.5", "10.42.0.6")
 	for i, zone := range []string{"z1", "z2"} {
@@ -255,7 +255,7 @@ func TestFiguresAndChecksFollow(t *testing.T) {
 	local.Spec.Type, local.Spec.ExternalTrafficPolicy = corev1.ServiceTypeLoadBalancer, corev1.ServiceExternalTrafficPolicyLocal
 	local.Spec.HealthCheckNodePort, local.Spec.Ports[0].NodePort = 32000, 30080
 	eps := slice("web-1", "web", "10.42.0.5", "10.42.0.6")
-	eps.Endpoints[0].NodeName, eps.Endpoints[1].NodeName = ptr.To("n1"), ptr.To("n2")
+	eps.Endpoints[0].NodeName, eps.Endpoints[1].NodeName = new("n1"), new("n2")
 
 	factory := informers.New(fake.NewClientset(), informers.Options{})
 	r, err := newProxier(service.Node{Name: "n1"}, ranges, factory, &nfttest.Fake{}, newMetrics([]string{"IPv4"}))
@@ -277,7 +277,7 @@ func TestFiguresAndChecksFollow(t *testing.T) {
 		}, map[types.NamespacedName]healthcheck.Service{name: {Port: 32000, Endpoints: 1}}, 0},
 		{"none here", func() error {
 			moved := eps.DeepCopy()
-			moved.Endpoints[0].NodeName = ptr.To("n3")
+			moved.Endpoints[0].NodeName = new("n3")
 			return r.slices.GetIndexer().Update(moved)
 		}, map[types.NamespacedName]healthcheck.Service{name: {Port: 32000}}, 1},
 		{"the service is gone", func() error { return r.services.GetIndexer().Delete(local) }, map[types.NamespacedName]healthcheck.Service{}, 0},
@@ -307,10 +307,10 @@ func TestNodeThatLeavesIsNotEligible(t *testing.T) {
 		proxy.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/healthz", nil))
 		return w.Code
 	}
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
+	node := &corev1.Node{Name: "n1"}
 	tainted := node.DeepCopy()
 	tainted.Spec.Taints = []corev1.Taint{{Key: toBeDeleted}}
-	other := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n2"}}
+	other := &corev1.Node{Name: "n2"}
 	for _, step := range []struct {
 		what     string
 		old, now *corev1.Node
@@ -331,7 +331,7 @@ func TestNodeThatLeavesIsNotEligible(t *testing.T) {
 
 func TestDueSince(t *testing.T) {
 	at := func(text string) *discoveryv1.EndpointSlice {
-		return &discoveryv1.EndpointSlice{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{corev1.EndpointsLastChangeTriggerTime: text}}}
+		return &discoveryv1.EndpointSlice{Annotations: map[string]string{corev1.EndpointsLastChangeTriggerTime: text}}
 	}
 	later := started.Add(time.Minute).UTC().Truncate(0)
 	now := at(later.Format(time.RFC3339Nano))

@@ -19,9 +19,9 @@ const benchPending = 10000
 
 func benchNode(i int) *corev1.Node {
 	name := fmt.Sprintf("node-%04d", i)
-	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{
+	n := &corev1.Node{Name: name, Labels: map[string]string{
 		corev1.LabelHostname: name, corev1.LabelTopologyZone: fmt.Sprintf("zone-%d", i%3), corev1.LabelArchStable: "amd64",
-	}}}
+	}}
 	n.Status.Allocatable = corev1.ResourceList{
 		corev1.ResourceCPU: resource.MustParse("32"), corev1.ResourceMemory: resource.MustParse("128Gi"), corev1.ResourcePods: resource.MustParse("110"),
 	}
@@ -33,7 +33,7 @@ type template func(*corev1.Pod)
 
 func benchPod(i int, change template) *corev1.Pod {
 	name := fmt.Sprintf("pod-%07d", i)
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default", UID: types.UID(name), Generation: 1, Labels: map[string]string{"app": "web"}}}
+	p := &corev1.Pod{Name: name, Namespace: "default", UID: types.UID(name), Generation: 1, Labels: map[string]string{"app": "web"}}
 	p.Spec.SchedulerName = Name
 	p.Spec.Containers = []corev1.Container{{Name: "c", Image: "example.com/app:1", Resources: corev1.ResourceRequirements{
 		Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("100m"), corev1.ResourceMemory: resource.MustParse("128Mi")},
@@ -102,9 +102,9 @@ var (
 // for the app "served", and the namespaces "default" and "other", which teamNamespaces selects.
 func newUnstarted(t testing.TB) *Scheduler {
 	client := fake.NewClientset(
-		&corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "served", Namespace: "default"}, Spec: corev1.ServiceSpec{Selector: map[string]string{"app": "served"}}},
-		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "default", Labels: teamNamespaces.MatchLabels}},
-		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "other", Labels: teamNamespaces.MatchLabels}},
+		&corev1.Service{Name: "served", Namespace: "default", Spec: corev1.ServiceSpec{Selector: map[string]string{"app": "served"}}},
+		&corev1.Namespace{Name: "default", Labels: teamNamespaces.MatchLabels},
+		&corev1.Namespace{Name: "other", Labels: teamNamespaces.MatchLabels},
 	)
 	factory := informers.New(client, informers.Options{})
 	s, err := New(Config{Client: client, Informers: factory})

@@ -22,8 +22,8 @@ func never(p *corev1.Pod) {
 // protect returns a budget that allows no disruption of pods with this label.
 func protect(key, value string) *policyv1.PodDisruptionBudget {
 	return &policyv1.PodDisruptionBudget{
-		ObjectMeta: metav1.ObjectMeta{Name: value, Namespace: "default"},
-		Spec:       policyv1.PodDisruptionBudgetSpec{Selector: &metav1.LabelSelector{MatchLabels: map[string]string{key: value}}},
+		Name: value, Namespace: "default",
+		Spec: policyv1.PodDisruptionBudgetSpec{Selector: &metav1.LabelSelector{MatchLabels: map[string]string{key: value}}},
 	}
 }
 

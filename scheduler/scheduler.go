@@ -209,9 +209,8 @@ func (s *Scheduler) handleSchedulingFailure(ctx context.Context, pod *framework.
 		s.queue.Delete(pod.Pod.UID)
 		return
 	}
-	var fit *fitError
 	reason, rejectedBy, nominated := corev1.PodReasonSchedulerError, map[string]bool(nil), pod.Pod.Status.NominatedNodeName
-	if errors.As(cause, &fit) {
+	if fit, ok := errors.AsType[*fitError](cause); ok {
 		reason, rejectedBy, nominated = corev1.PodReasonUnschedulable, fit.rejectedBy, fit.nominated
 		s.nominator.set(pod.PodInfo, nominated)
 	} else {

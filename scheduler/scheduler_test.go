@@ -117,7 +117,7 @@ func (c *cluster) delete(name string) {
 }
 
 func node(name string, change ...func(*corev1.Node)) *corev1.Node {
-	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"kubernetes.io/hostname": name}}}
+	n := &corev1.Node{Name: name, Labels: map[string]string{"kubernetes.io/hostname": name}}
 	n.Status.Allocatable = corev1.ResourceList{
 		corev1.ResourceCPU: resource.MustParse("2"), corev1.ResourceMemory: resource.MustParse("1Gi"), corev1.ResourcePods: resource.MustParse("10"),
 	}
@@ -129,8 +129,8 @@ func node(name string, change ...func(*corev1.Node)) *corev1.Node {
 
 func pod(name string, change ...func(*corev1.Pod)) *corev1.Pod {
 	p := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default", UID: types.UID(name), Generation: 1},
-		Spec:       corev1.PodSpec{SchedulerName: scheduler.Name, Containers: []corev1.Container{{Name: "c", Image: "example.com/app:1"}}},
+		Name: name, Namespace: "default", UID: types.UID(name), Generation: 1,
+		Spec: corev1.PodSpec{SchedulerName: scheduler.Name, Containers: []corev1.Container{{Name: "c", Image: "example.com/app:1"}}},
 	}
 	for _, f := range change {
 		f(p)

@@ -88,8 +88,8 @@ func TestRolloutEndsOnBothNodes(t *testing.T) {
 
 func testRollout(t *testing.T, old string) {
 	objects := []runtime.Object{node("a"), node("b"), pod("busy", cpu("600m"), on("b")), replicaSet("1"), replicaSet("2"), &corev1.Service{
-		ObjectMeta: metav1.ObjectMeta{Name: "web", Namespace: "default"},
-		Spec:       corev1.ServiceSpec{Selector: map[string]string{"app": "web"}},
+		Name: "web", Namespace: "default",
+		Spec: corev1.ServiceSpec{Selector: map[string]string{"app": "web"}},
 	}}
 	for i, node := range old {
 		objects = append(objects, pod(fmt.Sprintf("old-%d", i), of("1"), on(string(node))))
@@ -109,8 +109,8 @@ func testRollout(t *testing.T, old string) {
 
 func replicaSet(revision string) *appsv1.ReplicaSet {
 	return &appsv1.ReplicaSet{
-		ObjectMeta: metav1.ObjectMeta{Name: "web-" + revision, Namespace: "default"},
-		Spec:       appsv1.ReplicaSetSpec{Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": "web", "hash": revision}}},
+		Name: "web-" + revision, Namespace: "default",
+		Spec: appsv1.ReplicaSetSpec{Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": "web", "hash": revision}}},
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 
 	"skiff/internal/kube/informers"
@@ -82,6 +81,6 @@ func (s *Scheduler) hurryUsers(old, now any) {
 	if was == nil || v == nil || v.Spec.ClaimRef == nil || was.Annotations[volumedata.AnnotationUnavailable] == "" || v.Annotations[volumedata.AnnotationUnavailable] != "" {
 		return
 	}
-	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: v.Spec.ClaimRef.Namespace, Name: v.Spec.ClaimRef.Name}}
+	claim := &corev1.PersistentVolumeClaim{Namespace: v.Spec.ClaimRef.Namespace, Name: v.Spec.ClaimRef.Name}
 	s.queue.Hurry(func(p *corev1.Pod) bool { return volumes.Uses(p, claim) })
 }

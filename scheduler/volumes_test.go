@@ -21,12 +21,12 @@ import (
 )
 
 func class(name, provisioner string, mode storagev1.VolumeBindingMode) *storagev1.StorageClass {
-	return &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Provisioner: provisioner, VolumeBindingMode: &mode}
+	return &storagev1.StorageClass{Name: name, Provisioner: provisioner, VolumeBindingMode: &mode}
 }
 
 func claim(name, class string, change ...func(*corev1.PersistentVolumeClaim)) *corev1.PersistentVolumeClaim {
 	c := &corev1.PersistentVolumeClaim{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default", UID: types.UID("claim-" + name), ResourceVersion: "1"},
+		Name: name, Namespace: "default", UID: types.UID("claim-" + name), ResourceVersion: "1",
 		Spec: corev1.PersistentVolumeClaimSpec{
 			StorageClassName: &class, AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
 			Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}},
@@ -57,7 +57,7 @@ func onePod(c *corev1.PersistentVolumeClaim) {
 
 // onNode returns an available volume that only one node can use.
 func onNode(name, class, node string) *corev1.PersistentVolume {
-	v := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name, ResourceVersion: "1"}, Status: corev1.PersistentVolumeStatus{Phase: corev1.VolumeAvailable}}
+	v := &corev1.PersistentVolume{Name: name, ResourceVersion: "1", Status: corev1.PersistentVolumeStatus{Phase: corev1.VolumeAvailable}}
 	v.Spec.StorageClassName, v.Spec.AccessModes = class, []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 	v.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
 	v.Spec.NodeAffinity = &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{
@@ -69,9 +69,8 @@ func onNode(name, class, node string) *corev1.PersistentVolume {
 func using(claims ...string) func(*corev1.Pod) {
 	return func(p *corev1.Pod) {
 		for _, name := range claims {
-			p.Spec.Volumes = append(p.Spec.Volumes, corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{
-				PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: name},
-			}})
+			p.Spec.Volumes = append(p.Spec.Volumes, corev1.Volume{Name: name,
+				PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: name}})
 		}
 	}
 }
@@ -351,19 +350,19 @@ func TestWaitingForVolumes(t *testing.T) {
 func TestCSI(t *testing.T) {
 	const driver = "csi.example.com"
 	onlyTwo := func(node string) *storagev1.CSINode {
-		return &storagev1.CSINode{ObjectMeta: metav1.ObjectMeta{Name: node}, Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{{
+		return &storagev1.CSINode{Name: node, Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{{
 			Name: driver, NodeID: node, Allocatable: &storagev1.VolumeNodeResources{Count: ptr.To[int32](2)},
 		}}}}
 	}
 	attached := func(name string) *corev1.PersistentVolume {
-		return &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name, ResourceVersion: "1"}, Spec: corev1.PersistentVolumeSpec{
+		return &corev1.PersistentVolume{Name: name, ResourceVersion: "1", Spec: corev1.PersistentVolumeSpec{
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{Driver: driver, VolumeHandle: name}},
 		}}
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c := startVersioned(t, node("a"), node("b"), onlyTwo("a"), onlyTwo("b"),
 			class("csi", driver, storagev1.VolumeBindingWaitForFirstConsumer),
-			&storagev1.CSIDriver{ObjectMeta: metav1.ObjectMeta{Name: driver}, Spec: storagev1.CSIDriverSpec{StorageCapacity: ptr.To(true)}},
+			&storagev1.CSIDriver{Name: driver, Spec: storagev1.CSIDriverSpec{StorageCapacity: new(true)}},
 			claim("one", "csi", boundTo("v1")), attached("v1"), claim("two", "csi", boundTo("v2")), attached("v2"),
 			pod("full", on("a"), using("one", "two")), claim("new", "csi"))
 		c.create(pod("p", using("new")))
@@ -372,7 +371,7 @@ func TestCSI(t *testing.T) {
 			t.Fatalf("got  %s\nwant %s", got, want)
 		}
 		_, err := c.client.StorageV1().CSIStorageCapacities("default").Create(t.Context(), &storagev1.CSIStorageCapacity{
-			ObjectMeta: metav1.ObjectMeta{Name: "b"}, StorageClassName: "csi", Capacity: ptr.To(resource.MustParse("5Gi")),
+			Name: "b", StorageClassName: "csi", Capacity: new(resource.MustParse("5Gi")),
 			NodeTopology: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelHostname: "b"}},
 		}, metav1.CreateOptions{})
 		if err != nil {

@@ -23,7 +23,7 @@ import (
 func (cp *controlPlane) makeHealth(rights authorizer.UnconditionalAuthorizer) {
 	s, box := cp.state, cp.cfg.Vitals
 	cp.notifications = &notify.Service{
-		Sender: notify.Sender{Cluster: s.PKI.ID()[:8], Server: cp.cfg.NodeName}, Options: cp.cfg.Notify, Store: s.Keys.Store(), IsServer: s.Store.IsServer,
+		Cluster: s.PKI.ID()[:8], Server: cp.cfg.NodeName, Options: cp.cfg.Notify, Store: s.Keys.Store(), IsServer: s.Store.IsServer,
 	}
 	cp.history = history.NewJournal(history.Config{
 		Store: s.Keys.Store(), Raw: s.Store, Authorizer: rights, Request: cp.nodes.Request,

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestTakesPods(t *testing.T) {
@@ -38,7 +37,7 @@ func TestTakesPods(t *testing.T) {
 
 func TestIsDefaultAccount(t *testing.T) {
 	account := func(namespace, name string) *corev1.ServiceAccount {
-		return &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
+		return &corev1.ServiceAccount{Namespace: namespace, Name: name}
 	}
 	if !isDefaultAccount(account("default", "default")) || isDefaultAccount(account("kube-system", "default")) || isDefaultAccount(account("default", "x")) || isDefaultAccount(&corev1.Node{}) {
 		t.Error("isDefaultAccount must only accept default/default")

@@ -64,7 +64,7 @@ func (c certificateRequest) object(key *ecdsa.PrivateKey) (*certificatesv1.Certi
 		return nil, fmt.Errorf("create a certificate request: %w", err)
 	}
 	return &certificatesv1.CertificateSigningRequest{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "csr-"},
+		GenerateName: "csr-",
 		Spec: certificatesv1.CertificateSigningRequestSpec{
 			Request:    pem.EncodeToMemory(&pem.Block{Type: cert.CertificateRequestBlockType, Bytes: der}),
 			SignerName: c.signer,

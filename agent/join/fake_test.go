@@ -366,7 +366,7 @@ func (f *fakeServer) getNode(w http.ResponseWriter) {
 		f.fail(w, apierrors.NewNotFound(corev1.Resource("nodes"), "box"))
 		return
 	}
-	f.write(w, &corev1.Node{TypeMeta: metav1.TypeMeta{Kind: "Node", APIVersion: "v1"}, ObjectMeta: metav1.ObjectMeta{Name: "box"}})
+	f.write(w, &corev1.Node{Kind: "Node", APIVersion: "v1", Name: "box"})
 }
 
 func (f *fakeServer) configMap() *corev1.ConfigMap {

@@ -132,7 +132,7 @@ func TestNode(t *testing.T) {
 	}, func(any) bool { return true })
 
 	grace := int64(1)
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "web", Namespace: "default", UID: "uid-1"}, Spec: corev1.PodSpec{
+	pod := &corev1.Pod{Name: "web", Namespace: "default", UID: "uid-1", Spec: corev1.PodSpec{
 		NodeName: "n1", RestartPolicy: corev1.RestartPolicyAlways, DNSPolicy: corev1.DNSClusterFirst, TerminationGracePeriodSeconds: &grace,
 		Containers: []corev1.Container{{Name: "main", Image: "busybox", Command: []string{"sh", "-c", "echo hello; pause"}}},
 	}}
@@ -223,7 +223,7 @@ func testAPI(t *testing.T, ctx context.Context, base string, cert tls.Certificat
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := &rest.Config{Host: base, TLSClientConfig: rest.TLSClientConfig{Insecure: true, CertData: pemOf("CERTIFICATE", cert.Certificate[0]), KeyData: pemOf("EC PRIVATE KEY", key)}}
+	cfg := &rest.Config{Host: base, Insecure: true, CertData: pemOf("CERTIFICATE", cert.Certificate[0]), KeyData: pemOf("EC PRIVATE KEY", key)}
 	testStreams(t, ctx, cfg, base)
 }
 

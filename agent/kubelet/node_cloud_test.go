@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // TestCloudMarks checks what a node tells the cloud controller manager. Its object has an annotation
@@ -21,8 +20,8 @@ func TestCloudMarks(t *testing.T) {
 	} {
 		m := &nodeStatusManager{cfg: Config{NodeIPs: ips, Cloud: cloud}}
 		n := &corev1.Node{
-			ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{providedIPAnnotation: "10.0.0.9"}},
-			Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeExternalIP, Address: "203.0.113.1"}}},
+			Annotations: map[string]string{providedIPAnnotation: "10.0.0.9"},
+			Status:      corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeExternalIP, Address: "203.0.113.1"}}},
 		}
 		whenInitialized := m.cloudHasAddresses(n)
 		m.taintForCloud(n)

@@ -108,7 +108,7 @@ func (l *leaseController) renew(ctx context.Context, lease *coordinationv1.Lease
 	if lease == nil {
 		lease, err = l.leases.Get(ctx, l.node.name, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
-			return l.leases.Create(ctx, l.fill(&coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: l.node.name, Namespace: corev1.NamespaceNodeLease}}), metav1.CreateOptions{})
+			return l.leases.Create(ctx, l.fill(&coordinationv1.Lease{Name: l.node.name, Namespace: corev1.NamespaceNodeLease}), metav1.CreateOptions{})
 		}
 		if err != nil {
 			return nil, err

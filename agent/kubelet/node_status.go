@@ -60,9 +60,9 @@ func (m *nodeStatusManager) newNode() *corev1.Node {
 	labels := m.defaultLabels()
 	maps.Copy(labels, m.cfg.Labels)
 	n := &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: m.cfg.NodeName, Labels: labels, Annotations: map[string]string{
+		Name: m.cfg.NodeName, Labels: labels, Annotations: map[string]string{
 			"volumes.kubernetes.io/controller-managed-attach-detach": "true",
-		}},
+		},
 		Spec: corev1.NodeSpec{Taints: slices.Clone(m.cfg.Taints)},
 	}
 	m.taintForCloud(n)

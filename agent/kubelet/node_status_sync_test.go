@@ -199,7 +199,7 @@ func TestNetworkComesAndGoes(t *testing.T) {
 // TestReadyIsOfThisRun checks that OnReady is not called because of a status that a previous run
 // has left.
 func TestReadyIsOfThisRun(t *testing.T) {
-	last := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
+	last := &corev1.Node{Name: "n1"}
 	last.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 	keep(t, fakert.Options{NoNetwork: "no plugin"}, func(k *keeping) {
 		if k.ready != 0 {
@@ -250,8 +250,8 @@ func TestStatusIsTriedAgain(t *testing.T) {
 func TestSeeTheNewest(t *testing.T) {
 	node := func(uid, version string, blocks ...string) *corev1.Node {
 		return &corev1.Node{
-			ObjectMeta: metav1.ObjectMeta{UID: types.UID(uid), ResourceVersion: version},
-			Spec:       corev1.NodeSpec{PodCIDRs: blocks},
+			UID: types.UID(uid), ResourceVersion: version,
+			Spec: corev1.NodeSpec{PodCIDRs: blocks},
 		}
 	}
 	const block = "10.42.0.0/24"
@@ -350,7 +350,7 @@ func TestReadyWithoutServer(t *testing.T) {
 					t.Fatal(err)
 				}
 				if c.knows {
-					a.node.observe(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", UID: "u", ResourceVersion: "1"}})
+					a.node.observe(&corev1.Node{Name: "n1", UID: "u", ResourceVersion: "1"})
 				}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer synctest.Wait()

@@ -16,7 +16,7 @@ func TestValidateAddresses(t *testing.T) {
 		"192.0.2.1 ::":          ":: is not an address of this box",
 	} {
 		var ips []netip.Addr
-		for _, ip := range strings.Fields(text) {
+		for ip := range strings.FieldsSeq(text) {
 			ips = append(ips, netip.MustParseAddr(ip))
 		}
 		err := errors.Join(Validate("box", ips)...)

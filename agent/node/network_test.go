@@ -16,7 +16,7 @@ import (
 )
 
 func TestPublishKey(t *testing.T) {
-	there := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a", Annotations: map[string]string{"other": "stays"}}}
+	there := &corev1.Node{Name: "a", Annotations: map[string]string{"other": "stays"}}
 	client := fake.NewClientset(there)
 	n := &Node{cfg: Config{Kubelet: kubelet.Config{NodeName: "a"}}, deps: kubelet.Deps{Client: client}}
 	if err := n.publishKey(t.Context(), "KEY"); err != nil {

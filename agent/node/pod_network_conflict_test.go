@@ -18,7 +18,7 @@ func TestTakePodNetwork(t *testing.T) {
 	dir, other := t.TempDir(), instance.Of(t.TempDir())
 	bridge := func(name, gateway string) *netlink.Bridge {
 		t.Helper()
-		b := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}}
+		b := &netlink.Bridge{Name: name}
 		address, err := netlink.ParseAddr(gateway)
 		if err == nil {
 			err = errors.Join(netlink.LinkAdd(b), netlink.AddrAdd(b, address))
@@ -37,7 +37,7 @@ func TestTakePodNetwork(t *testing.T) {
 	bridge(own, "10.42.0.1/24")
 	bridge("skiff-00000001", "10.52.0.1/24")
 	left := bridge(other.Bridge(), "10.42.0.1/24")
-	pod := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "skv0", MasterIndex: left.Index}, PeerName: "peer"}
+	pod := &netlink.Veth{Name: "skv0", MasterIndex: left.Index, PeerName: "peer"}
 	if err := netlink.LinkAdd(pod); err != nil {
 		t.Fatal(err)
 	}

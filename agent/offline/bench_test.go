@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 )
 
@@ -39,7 +38,7 @@ func BenchmarkServices(b *testing.B) {
 	svcs, slices := follow(&corev1.Service{}), follow(&discoveryv1.EndpointSlice{})
 	for i := range services {
 		put(svcs, &corev1.Service{
-			ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: fmt.Sprintf("service-%d", i), UID: "0b94b8f2-9a6e-4b43-8a0e-6a4b24f0c6f2"},
+			Namespace: "ns", Name: fmt.Sprintf("service-%d", i), UID: "0b94b8f2-9a6e-4b43-8a0e-6a4b24f0c6f2",
 			Spec: corev1.ServiceSpec{
 				ClusterIP: "10.43.7.7", ClusterIPs: []string{"10.43.7.7"}, Selector: map[string]string{"app": "web"}, Type: corev1.ServiceTypeClusterIP,
 				Ports: []corev1.ServicePort{{Name: "http", Port: 80, Protocol: corev1.ProtocolTCP}},

@@ -30,11 +30,11 @@ func needy(name string) *corev1.Pod {
 	p, class := newPod(name), "fast"
 	p.Spec.RuntimeClassName = &class
 	p.Spec.Containers = []corev1.Container{{EnvFrom: []corev1.EnvFromSource{
-		{ConfigMapRef: &corev1.ConfigMapEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: "cm"}}},
-		{ConfigMapRef: &corev1.ConfigMapEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: "optional"}}},
-		{SecretRef: &corev1.SecretEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: "secret"}}},
+		{ConfigMapRef: &corev1.ConfigMapEnvSource{Name: "cm"}},
+		{ConfigMapRef: &corev1.ConfigMapEnvSource{Name: "optional"}},
+		{SecretRef: &corev1.SecretEnvSource{Name: "secret"}},
 	}}}
-	p.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "claim"}}}}
+	p.Spec.Volumes = []corev1.Volume{{Name: "data", PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "claim"}}}
 	return p
 }
 
@@ -47,12 +47,12 @@ func newNeeds() *server {
 		&corev1.ConfigMap{ObjectMeta: meta("cm"), Data: map[string]string{"k": "v"}},
 		&corev1.Secret{ObjectMeta: meta("secret"), Data: map[string][]byte{"k": []byte("much too secret for a disk")}},
 		&corev1.PersistentVolumeClaim{ObjectMeta: meta("claim"), Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "pv"}},
-		&corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pv"}, Spec: corev1.PersistentVolumeSpec{PersistentVolumeSource: corev1.PersistentVolumeSource{
+		&corev1.PersistentVolume{Name: "pv", Spec: corev1.PersistentVolumeSpec{PersistentVolumeSource: corev1.PersistentVolumeSource{
 			CSI: &corev1.CSIPersistentVolumeSource{Driver: "csi", NodePublishSecretRef: &corev1.SecretReference{Namespace: "drivers", Name: "login"}},
 		}}},
-		&storagev1.CSIDriver{ObjectMeta: metav1.ObjectMeta{Name: "csi"}},
-		&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "drivers", Name: "login"}},
-		&nodev1.RuntimeClass{ObjectMeta: metav1.ObjectMeta{Name: "fast"}, Handler: "crun"},
+		&storagev1.CSIDriver{Name: "csi"},
+		&corev1.Secret{Namespace: "drivers", Name: "login"},
+		&nodev1.RuntimeClass{Name: "fast", Handler: "crun"},
 	)
 }
 
@@ -168,7 +168,7 @@ func TestWhatPodsNeed(t *testing.T) {
 		p.expect(t, "v", "first token", volume.SavedTokenSeconds)
 
 		// The server is back with a new value. The pod must be notified immediately.
-		cm := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "cm", UID: "cm", ResourceVersion: "2"}, Data: map[string]string{"k": "w"}}
+		cm := &corev1.ConfigMap{Namespace: "ns", Name: "cm", UID: "cm", ResourceVersion: "2", Data: map[string]string{"k": "w"}}
 		if err := s.Tracker().Update(corev1.SchemeGroupVersion.WithResource("configmaps"), cm, "ns"); err != nil {
 			t.Fatal(err)
 		}

@@ -118,11 +118,10 @@ func TestPowerCut(t *testing.T) {
 
 func slice(i, version int) *discoveryv1.EndpointSlice {
 	ready := version%2 == 0
-	s := &discoveryv1.EndpointSlice{ObjectMeta: metav1.ObjectMeta{
+	s := &discoveryv1.EndpointSlice{
 		Namespace: "ns", Name: fmt.Sprintf("service-%d-x7k2p", i), ResourceVersion: fmt.Sprint(version), UID: "0b94b8f2-9a6e-4b43-8a0e-6a4b24f0c6f1",
 		Labels:          map[string]string{discoveryv1.LabelServiceName: fmt.Sprintf("service-%d", i), discoveryv1.LabelManagedBy: "endpointslice-controller.k8s.io"},
-		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Service", Name: fmt.Sprintf("service-%d", i), UID: "0b94b8f2-9a6e-4b43-8a0e-6a4b24f0c6f2"}},
-	}, AddressType: discoveryv1.AddressTypeIPv4}
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Service", Name: fmt.Sprintf("service-%d", i), UID: "0b94b8f2-9a6e-4b43-8a0e-6a4b24f0c6f2"}}, AddressType: discoveryv1.AddressTypeIPv4}
 	for e := range 2 {
 		node := "node-1"
 		s.Endpoints = append(s.Endpoints, discoveryv1.Endpoint{
@@ -138,7 +137,7 @@ func slice(i, version int) *discoveryv1.EndpointSlice {
 func TestRollingEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBox(t)
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n2", ResourceVersion: "1"}}
+		node := &corev1.Node{Name: "n2", ResourceVersion: "1"}
 		s := newServer(node, slice(1, 0))
 		b.start(s)
 		synctest.Sleep(time.Minute)

@@ -207,18 +207,18 @@ func (b *box) transactions() (n int) {
 
 func newPod(name string) *corev1.Pod {
 	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: name, UID: types.UID("uid-" + name), ResourceVersion: "7", Generation: 1},
-		Spec:       corev1.PodSpec{NodeName: "n1"}, Status: corev1.PodStatus{Phase: corev1.PodRunning},
+		Namespace: "ns", Name: name, UID: types.UID("uid-" + name), ResourceVersion: "7", Generation: 1,
+		Spec: corev1.PodSpec{NodeName: "n1"}, Status: corev1.PodStatus{Phase: corev1.PodRunning},
 	}
 }
 
 func newDNSConfig(hosts string) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Namespace: clusterinfo.Namespace, Name: clusterinfo.DNSName, ResourceVersion: "7"},
-		Data:       map[string]string{"hosts": hosts},
+		Namespace: clusterinfo.Namespace, Name: clusterinfo.DNSName, ResourceVersion: "7",
+		Data: map[string]string{"hosts": hosts},
 	}
 }
 
 func newService(name string) *corev1.Service {
-	return &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: name, ResourceVersion: "7"}, Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.7"}}
+	return &corev1.Service{Namespace: "ns", Name: name, ResourceVersion: "7", Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.7"}}
 }

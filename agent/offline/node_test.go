@@ -52,7 +52,7 @@ func (n *node) boot() {
 	if err := os.WriteFile(resolv, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	self := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}, Status: corev1.NodeStatus{Allocatable: corev1.ResourceList{corev1.ResourcePods: resource.MustParse("9")}}}
+	self := &corev1.Node{Name: "n1", Status: corev1.NodeStatus{Allocatable: corev1.ResourceList{corev1.ResourcePods: resource.MustParse("9")}}}
 	cnode := &container.Node{
 		Name: "n1", IPs: func() []netip.Addr { return []netip.Addr{netip.MustParseAddr("192.0.2.7")} }, ClusterDomain: "cluster.local", ResolvConf: resolv, HostsFile: "/etc/hosts",
 		LogDir: filepath.Join(n.dir, "logs"), PodsDir: filepath.Join(n.dir, "pods"), MemoryCapacity: 1 << 30,
@@ -130,7 +130,7 @@ func workload(name string, policy corev1.RestartPolicy) *corev1.Pod {
 	p.Status = corev1.PodStatus{}
 	p.Spec.RestartPolicy, p.Spec.DNSPolicy = policy, corev1.DNSDefault
 	env := func(name string) corev1.EnvFromSource {
-		return corev1.EnvFromSource{ConfigMapRef: &corev1.ConfigMapEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: name}}}
+		return corev1.EnvFromSource{ConfigMapRef: &corev1.ConfigMapEnvSource{Name: name}}
 	}
 	p.Spec.Containers = []corev1.Container{{Name: "main", Image: "busybox", ImagePullPolicy: corev1.PullIfNotPresent, EnvFrom: []corev1.EnvFromSource{env("cm")}}}
 	return p
@@ -224,9 +224,9 @@ func TestTokensAreRenewedWhenTheServerRecovers(t *testing.T) {
 			return true, resp, nil
 		})
 		p := workload("web", corev1.RestartPolicyAlways)
-		p.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
+		p.Spec.Volumes = []corev1.Volume{{Name: "v", Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
 			{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{Path: "token", ExpirationSeconds: ptr.To[int64](600)}},
-		}}}}}
+		}}}}
 		p.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "v", MountPath: "/v"}}
 		n.s.add(t, p)
 		n.boot()

@@ -187,7 +187,7 @@ func listBackupsOnNode(c *cli.Context) error {
 	}
 	var list []backup.ArchiveInfo
 	for _, b := range summary.Backups {
-		list = append(list, backup.ArchiveInfo{File: objectstore.File{Name: printable.Text(b.Name), Size: b.Size}, Origin: backup.Origin{Node: printable.Text(b.Node)}, Time: b.Time, Revision: b.Revision})
+		list = append(list, backup.ArchiveInfo{Name: printable.Text(b.Name), Size: b.Size, Node: printable.Text(b.Node), Time: b.Time, Revision: b.Revision})
 	}
 	return writeBackups(c.App.Writer, objectstore.Client{Location: strings.TrimSuffix(summary.Location, "/") + "/"}, list, time.Now())
 }

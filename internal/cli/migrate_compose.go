@@ -134,7 +134,7 @@ func (s *composeServer) Convert(ctx context.Context, dir, name string, how docke
 		return result, err
 	}
 	s.name = name
-	if s.last, err = converter.Convert(ctx, application.Source{Dir: application.Dir{Path: dir}, Name: path.Join(datadir.ManifestsDir, name)}); err != nil {
+	if s.last, err = converter.Convert(ctx, application.Source{Path: dir, Name: path.Join(datadir.ManifestsDir, name)}); err != nil {
 		return nil, nil, err
 	}
 	for file := range maps.Keys(s.last.Files) {
@@ -157,7 +157,7 @@ func (s *composeServer) Check(ctx context.Context, freed []compose.Port) error {
 		if f.Name == manifests.ApplicationName(s.name) && slices.Contains(f.Copies, s.box.Node) { // from an interrupted run
 			before = f.Application
 		} else if f.Application != nil {
-			others = append(others, &fileset.File{Name: f.Name, Version: fileset.Version{App: f.Application}})
+			others = append(others, &fileset.File{Name: f.Name, App: f.Application})
 		}
 	}
 	converter := s.converter()

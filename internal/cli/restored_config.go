@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -124,9 +125,7 @@ func omitKeys(text []byte, doc *yaml.Node, values map[string]any, reasons map[st
 		for key := range reasons {
 			delete(values, key)
 		}
-		for key, value := range add {
-			values[key] = value
-		}
+		maps.Copy(values, add)
 		return sigsyaml.Marshal(values)
 	}
 	// begins maps the first line of each key to the key.

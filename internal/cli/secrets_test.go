@@ -14,14 +14,13 @@ func TestWriteEncryption(t *testing.T) {
 	now := time.Date(2030, 1, 2, 0, 0, 0, 0, time.UTC)
 	day := now.Add(-24 * time.Hour)
 	var out strings.Builder
-	err := writeEncryption(&out, encryption.StatusResponse{Unknown: []string{"widget.example.com"}, Status: encryption.Status{
+	err := writeEncryption(&out, encryption.StatusResponse{Unknown: []string{"widget.example.com"},
 		Resources: []string{"configmaps", "secrets", "widget.example.com"}, KEK: "0123456789ab", KEKCreated: day, Plain: 1,
 		Keys: []encryption.KeyStatus{{ID: 2, Created: now, Objects: 3, Primary: true}, {ID: 1, Created: day, Objects: 20}},
 		Servers: []encryption.ServerStatus{
 			{Name: "a", Protection: "none", Path: "/key.json", Current: true}, {Name: "b", Protection: "tpm:/dev/tpm", Current: true},
 			{Name: "c", Protection: "passphrase", Current: true}, {Name: "d", Protection: "unix:///kms", Current: true}, {Name: "e"},
-		},
-	}}, now)
+		}}, now)
 	want := `Encrypted: configmaps, secrets, widget.example.com. Objects not encrypted yet: 1.
 encryption-resources names unknown resources: widget.example.com. Check the spelling, or ignore this if they will be defined later.
 

@@ -9,14 +9,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"skiff/internal/protocol/volumeapi"
 	"skiff/server/volumeadmin"
 )
 
 // TestDoubt checks when a volume that a node lists for a claim has to be named itself.
 func TestDoubt(t *testing.T) {
 	volume := func(name, node string, state volumeadmin.State, chosen bool) volumeadmin.Volume {
-		return volumeadmin.Volume{Volume: volumeapi.Volume{Name: name, Namespace: "shop", Claim: "db"}, Node: node, State: state, Chosen: chosen}
+		return volumeadmin.Volume{Name: name, Namespace: "shop", Claim: "db", Node: node, State: state, Chosen: chosen}
 	}
 	wanted, older := volume("old", "box", volumeadmin.Deleted, false), volume("new", "box", "Bound", false)
 	wanted.Created, older.Created = time.Unix(2, 0), time.Unix(1, 0)

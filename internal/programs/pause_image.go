@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"runtime"
 	"strings"
 )
@@ -60,9 +61,7 @@ func buildPause(program []byte, arch string) (*Pause, error) {
 		"config": map[string]any{"Entrypoint": []string{"/pause"}, "User": "65535:65535"},
 		"rootfs": map[string]any{"type": "layers", "diff_ids": []string{digest(layer)}},
 	}
-	for k, v := range platform {
-		conf[k] = v
-	}
+	maps.Copy(conf, platform)
 	config := encode(conf)
 	manifest := encode(map[string]any{
 		"schemaVersion": 2,

@@ -9,7 +9,6 @@ import (
 	"github.com/miekg/dns"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // nothing is the source of a cluster without services.
@@ -32,7 +31,7 @@ func (one) Service(namespace, name string) *corev1.Service {
 	if namespace != "default" || name != "web" {
 		return nil
 	}
-	return &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.7", ClusterIPs: []string{"10.43.0.7"}}}
+	return &corev1.Service{Namespace: namespace, Name: name, Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.7", ClusterIPs: []string{"10.43.0.7"}}}
 }
 
 // sink is a client that encodes the response and drops it.

@@ -22,7 +22,7 @@ import (
 var itself = []netip.Addr{netip.MustParseAddr("10.43.0.10")}
 
 func configMap(data map[string]string) *corev1.ConfigMap {
-	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: clusterinfo.Namespace, Name: clusterinfo.DNSName}, Data: data}
+	return &corev1.ConfigMap{Namespace: clusterinfo.Namespace, Name: clusterinfo.DNSName, Data: data}
 }
 
 func TestWhoIsAsked(t *testing.T) {
@@ -109,8 +109,8 @@ type outside struct{ nothing }
 
 func (outside) Service(_, name string) *corev1.Service {
 	return &corev1.Service{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name},
-		Spec:       corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, ExternalName: "nas.home"},
+		Namespace: "default", Name: name,
+		Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, ExternalName: "nas.home"},
 	}
 }
 

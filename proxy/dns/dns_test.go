@@ -18,7 +18,6 @@ import (
 	"github.com/miekg/dns"
 	"github.com/rogpeppe/go-internal/txtar"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/client-go/kubernetes/scheme"
@@ -138,7 +137,7 @@ func TestZone(t *testing.T) {
 
 func decode(t *testing.T, yaml []byte) (objects []runtime.Object) {
 	t.Helper()
-	objects = append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "default"}})
+	objects = append(objects, &corev1.Namespace{Name: "default"})
 	for doc := range bytes.SplitSeq(yaml, []byte("\n---\n")) {
 		o, _, err := scheme.Codecs.UniversalDeserializer().Decode(doc, nil, nil)
 		if err != nil {
@@ -264,7 +263,7 @@ func TestUpstreamFailureIsServfail(t *testing.T) {
 
 func TestLongAnswerIsTruncatedOverUDPOnly(t *testing.T) {
 	objects := []runtime.Object{&corev1.Service{
-		ObjectMeta: metav1.ObjectMeta{Name: "big", Namespace: "default"}, Spec: corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone},
+		Name: "big", Namespace: "default", Spec: corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone},
 	}}
 	slice := "apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\nmetadata: {name: big-1, namespace: default, labels: {kubernetes.io/service-name: big}}\naddressType: IPv4\nendpoints:\n"
 	for i := range 100 {
@@ -430,7 +429,7 @@ func TestEdnsIsPerHop(t *testing.T) {
 func TestOldRouters(t *testing.T) {
 	server := serve(t, func(w dns.ResponseWriter, req *dns.Msg) {
 		if req.IsEdns0() != nil {
-			_ = w.WriteMsg(&dns.Msg{MsgHdr: dns.MsgHdr{Id: req.Id, Response: true, Rcode: dns.RcodeFormatError}, Question: req.Question})
+			_ = w.WriteMsg(&dns.Msg{Id: req.Id, Response: true, Rcode: dns.RcodeFormatError, Question: req.Question})
 			return
 		}
 		resp := new(dns.Msg).SetReply(req)

@@ -10,15 +10,14 @@ import (
 	"github.com/miekg/dns"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	apiruntime "k8s.io/apimachinery/pkg/runtime"
 )
 
 // TestLargeService has 20 million combinations of addresses and ports.
 func TestLargeService(t *testing.T) {
-	objects := []apiruntime.Object{&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "s"}, Spec: corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone}}}
+	objects := []apiruntime.Object{&corev1.Service{Namespace: "a", Name: "s", Spec: corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone}}}
 	for i := range 10 {
-		slice := &discoveryv1.EndpointSlice{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: fmt.Sprint(i), Labels: map[string]string{discoveryv1.LabelServiceName: "s"}}}
+		slice := &discoveryv1.EndpointSlice{Namespace: "a", Name: fmt.Sprint(i), Labels: map[string]string{discoveryv1.LabelServiceName: "s"}}
 		for j := range 1000 {
 			slice.Endpoints = append(slice.Endpoints, discoveryv1.Endpoint{Addresses: []string{fmt.Sprintf("10.%d.%d.%d", i, j/250, j%250)}})
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/miekg/dns"
 	"github.com/rogpeppe/go-internal/txtar"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
 	"sigs.k8s.io/yaml"
@@ -24,11 +23,11 @@ import (
 )
 
 func sourceWithNodes(t *testing.T) Source {
-	objects := []runtime.Object{&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "web"}, Spec: corev1.ServiceSpec{ClusterIPs: []string{"10.43.0.20"}}}}
+	objects := []runtime.Object{&corev1.Service{Namespace: "default", Name: "web", Spec: corev1.ServiceSpec{ClusterIPs: []string{"10.43.0.20"}}}}
 	for name, addresses := range map[string][]string{
 		"one": {"192.0.2.11", "2001:db8::11"}, "no-rack.example": {"192.0.2.12"}, "github.com": {"192.0.2.13"}, "no-site.com.lan": {"192.0.2.14"},
 	} {
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
+		node := &corev1.Node{Name: name}
 		for _, a := range addresses {
 			node.Status.Addresses = append(node.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: a})
 		}

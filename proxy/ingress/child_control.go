@@ -14,7 +14,6 @@ import (
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/host/userlimit"
 )
@@ -63,7 +62,7 @@ func (c *child) session(ctx context.Context, conn *net.UnixConn) error {
 			next.sockets[o.Port].Close() // nil is fine
 			next.sockets[o.Port] = socket
 		case o.Secret != nil:
-			next.secrets[o.Secret.Name] = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: o.Secret.Name}, Data: o.Secret.Data}
+			next.secrets[o.Secret.Name] = &corev1.Secret{Name: o.Secret.Name, Data: o.Secret.Data}
 		case o.Service != nil:
 			c.endpoints.set(o.Service.Key, o.Service.Slices)
 		default:

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -43,8 +44,8 @@ func distinguishedName(raw []byte) string {
 	var name pkix.RDNSequence
 	_, _ = asn1.Unmarshal(raw, &name) // what it cannot parse is left out
 	var text strings.Builder
-	for i := len(name) - 1; i >= 0; i-- {
-		for j, attribute := range name[i] {
+	for _, n := range slices.Backward(name) {
+		for j, attribute := range n {
 			if j > 0 {
 				text.WriteByte('+')
 			} else if text.Len() > 0 {

@@ -20,7 +20,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/protocol/ingressconfig"
 )
@@ -50,7 +49,7 @@ func (f *fixture) addCA(name string) (ca, revoked *tls.Certificate) {
 	entries := []x509.RevocationListEntry{{SerialNumber: revoked.Leaf.SerialNumber, RevocationTime: time.Now()}}
 	crl, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{Number: ca.Leaf.SerialNumber, RevokedCertificateEntries: entries}, ca.Leaf, ca.PrivateKey.(*ecdsa.PrivateKey))
 	f.must(err)
-	f.certificates = append(f.certificates, &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: map[string][]byte{
+	f.certificates = append(f.certificates, &corev1.Secret{Name: name, Data: map[string][]byte{
 		ingressconfig.CAKey:  pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Leaf.Raw}),
 		ingressconfig.CRLKey: pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: crl}),
 	}})

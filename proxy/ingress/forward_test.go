@@ -18,7 +18,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	certutil "k8s.io/client-go/util/cert"
 
 	"skiff/internal/protocol/ingressconfig"
@@ -202,7 +201,7 @@ func TestTLS(t *testing.T) {
 		for name, host := range hosts {
 			chain, key, err := certutil.GenerateSelfSignedCertKey(host, nil, nil)
 			f.must(err)
-			f.certificates = append(f.certificates, &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: map[string][]byte{"tls.crt": chain, "tls.key": key}})
+			f.certificates = append(f.certificates, &corev1.Secret{Name: name, Data: map[string][]byte{"tls.crt": chain, "tls.key": key}})
 		}
 		f.configure(`
 hosts:

@@ -18,8 +18,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	"skiff/internal/protocol/ingressconfig"
@@ -94,8 +92,8 @@ func slicesOf(service string, addresses ...string) (list []*discoveryv1.Endpoint
 	for _, address := range addresses {
 		at := netip.MustParseAddrPort(address)
 		list = append(list, &discoveryv1.EndpointSlice{
-			ObjectMeta: metav1.ObjectMeta{Name: service + address, Labels: map[string]string{discoveryv1.LabelServiceName: service}}, AddressType: discoveryv1.AddressTypeIPv4,
-			Ports: []discoveryv1.EndpointPort{{Port: ptr.To(int32(at.Port()))}}, Endpoints: []discoveryv1.Endpoint{{Addresses: []string{at.Addr().String()}}},
+			Name: service + address, Labels: map[string]string{discoveryv1.LabelServiceName: service}, AddressType: discoveryv1.AddressTypeIPv4,
+			Ports: []discoveryv1.EndpointPort{{Port: new(int32(at.Port()))}}, Endpoints: []discoveryv1.Endpoint{{Addresses: []string{at.Addr().String()}}},
 		})
 	}
 	return list

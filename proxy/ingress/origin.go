@@ -53,7 +53,7 @@ func (n *nodes) add(node ingressconfig.Node) {
 	for _, a := range node.Addresses {
 		// Boxes can have the same address, such as that of Docker's bridge, and a node can lie.
 		other, shared := n.byAddress[a]
-		n.byAddress[a] = ingressconfig.Node{Sources: ingressconfig.Sources{ByPort: node.ByPort && (!shared || other.ByPort)}, Pods: slices.Concat(other.Pods, node.Pods)}
+		n.byAddress[a] = ingressconfig.Node{ByPort: node.ByPort && (!shared || other.ByPort), Pods: slices.Concat(other.Pods, node.Pods)}
 	}
 	for _, block := range node.Pods {
 		// These are the node's own addresses towards pods, where the ports tell nothing.

@@ -20,7 +20,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 	cachetesting "k8s.io/client-go/tools/cache/testing"
 
@@ -127,7 +126,7 @@ func (n *node) route(path string) {
 		Source: ingressconfig.Source{Kind: "Ingress", Namespace: "shop", Name: "web"}, Bindings: []ingressconfig.Binding{{Port: n.port}},
 		Matches: []ingressconfig.Match{{Path: ingressconfig.Condition{Type: ingressconfig.Prefix, Value: path}}}, Backends: []ingressconfig.Backend{{Service: "web", Weight: 1}},
 	}}}
-	n.secrets.Modify(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "routes"}, Data: config.Encode()})
+	n.secrets.Modify(&corev1.Secret{Name: "routes", Data: config.Encode()})
 }
 
 // start runs a supervisor until stop is called, and returns when its process serves.
@@ -218,7 +217,7 @@ func TestAdoption(t *testing.T) {
 	s.serviceChanged(serviceKey{name: "web"})
 	n.await("the endpoint is gone", func() bool { return strings.HasPrefix(n.ask("GET h/new"), "503") })
 
-	n.secrets.Delete(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "routes"}})
+	n.secrets.Delete(&corev1.Secret{Name: "routes"})
 	n.await("nothing is left without a port", func() bool { _, err := os.Stat(n.cfg.Dir); return err != nil && startTime(pid) == 0 })
 }
 

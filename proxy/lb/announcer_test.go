@@ -55,8 +55,8 @@ func newBox(t *testing.T, bridge netlink.Link, number byte) *box {
 	b := &box{t: t, ns: netnstest.New(t), mac: net.HardwareAddr{2, 0, 0, 0, 0, number}}
 	port := fmt.Sprint("port", number)
 	must(t, netlink.LinkAdd(&netlink.Veth{
-		LinkAttrs: netlink.LinkAttrs{Name: port, MasterIndex: bridge.Attrs().Index},
-		PeerName:  "eth0", PeerNamespace: netlink.NsFd(b.ns.Fd()), PeerHardwareAddr: b.mac,
+		Name: port, MasterIndex: bridge.Attrs().Index,
+		PeerName: "eth0", PeerNamespace: netlink.NsFd(b.ns.Fd()), PeerHardwareAddr: b.mac,
 	}))
 	setUp(t, port)
 	b.inside(func() error {
@@ -136,7 +136,7 @@ func forgetNeighbours(t *testing.T) {
 // TestAnnouncer runs two announcers against the kernel's ARP and neighbour discovery.
 func TestAnnouncer(t *testing.T) {
 	netnstest.Enter(t)
-	must(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "lan", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 1, 0}}}))
+	must(t, netlink.LinkAdd(&netlink.Bridge{Name: "lan", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 1, 0}}))
 	bridge := setUp(t, "lan", "192.0.2.9/24", "2001:db8::9/64")
 	// The client never checks its entries again, so only announcements can change them.
 	for _, family := range []string{"ipv4", "ipv6"} {
@@ -199,7 +199,7 @@ func TestAnnouncer(t *testing.T) {
 // TestForeignAddresses checks that a pool cannot cut a box off, and that other networks get no frames.
 func TestForeignAddresses(t *testing.T) {
 	netnstest.Enter(t)
-	must(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "lan"}}))
+	must(t, netlink.LinkAdd(&netlink.Bridge{Name: "lan"}))
 	b, far := newBox(t, setUp(t, "lan"), 1), netip.MustParseAddr("198.51.100.1")
 	skipped := 0
 	b.skipped = func(netip.Addr, string) { skipped++ }

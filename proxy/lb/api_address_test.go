@@ -72,7 +72,7 @@ func await(t *testing.T, what string, done func() bool) {
 
 func newBridge(t *testing.T) netlink.Link {
 	netnstest.Enter(t)
-	must(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "lan", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 1, 0}}}))
+	must(t, netlink.LinkAdd(&netlink.Bridge{Name: "lan", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 1, 0}}))
 	return setUp(t, "lan", "192.0.2.9/24", "2001:db8::9/64")
 }
 

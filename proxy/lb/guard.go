@@ -88,7 +88,7 @@ func (f guardFamily) add(conn *nftables.Conn, table *nftables.Table, elements []
 		discovery expr.VerdictKind
 	}{{"input", nftables.ChainHookInput, expr.VerdictAccept}, {"forward", nftables.ChainHookForward, expr.VerdictDrop}} {
 		// The services' own verdicts come first.
-		priority := nftables.ChainPriorityRef(*nftables.ChainPriorityFilter + 1)
+		priority := new(*nftables.ChainPriorityFilter + 1)
 		chain := conn.AddChain(&nftables.Chain{Table: table, Name: c.name, Type: nftables.ChainTypeFilter, Hooknum: c.hook, Priority: priority})
 		guarded := []expr.Any{
 			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: f.destination, Len: f.key.Bytes},

@@ -27,7 +27,7 @@ func park(index int, a netip.Addr) error {
 	if a.Is6() {
 		addr.Flags |= unix.IFA_F_NODAD
 	}
-	if err := netlink.AddrAdd(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}, addr); err != nil {
+	if err := netlink.AddrAdd(&netlink.Device{Index: index}, addr); err != nil {
 		return fmt.Errorf("leave %s to the kernel: %w", a, err)
 	}
 	return nil
@@ -47,7 +47,7 @@ func unpark(guarded []netip.Addr) (parked []netip.Addr, err error) {
 		if bits, size := have.Mask.Size(); bits != size || have.Flags&unix.IFA_F_PERMANENT != 0 || have.PreferedLft != 0 || !slices.Contains(guarded, a) {
 			continue
 		}
-		err := netlink.AddrDel(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: have.LinkIndex}}, &netlink.Addr{IPNet: have.IPNet})
+		err := netlink.AddrDel(&netlink.Device{Index: have.LinkIndex}, &netlink.Addr{IPNet: have.IPNet})
 		if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
 			return parked, fmt.Errorf("remove the address %s: %w", a, err)
 		}

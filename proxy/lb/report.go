@@ -98,7 +98,7 @@ func (r *reporter) record(ctx context.Context, services []*corev1.Service, suffi
 	r.start(ctx, func(ctx context.Context) error {
 		for _, svc := range services {
 			_, err := r.client.CoreV1().Events(svc.Namespace).Create(ctx, &corev1.Event{
-				ObjectMeta:     metav1.ObjectMeta{Name: fmt.Sprintf("%s.%.8s.%s", svc.Name, svc.UID, suffix)},
+				Name:           fmt.Sprintf("%s.%.8s.%s", svc.Name, svc.UID, suffix),
 				InvolvedObject: corev1.ObjectReference{APIVersion: "v1", Kind: "Service", Namespace: svc.Namespace, Name: svc.Name, UID: svc.UID},
 				Type:           kind, Reason: reason, Message: message,
 				Source: corev1.EventSource{Component: "service-lb", Host: r.node}, FirstTimestamp: now, LastTimestamp: now, Count: 1,

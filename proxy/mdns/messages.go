@@ -57,7 +57,7 @@ func (e *entry) records(flags uint16) (addresses, absent []dns.RR) {
 type batch []*dns.Msg
 
 func (b *batch) addResponse(answer, extra []dns.RR) {
-	b.add(dns.Msg{MsgHdr: dns.MsgHdr{Response: true, Authoritative: true}, Answer: answer, Extra: extra})
+	b.add(dns.Msg{Response: true, Authoritative: true, Answer: answer, Extra: extra})
 }
 
 // addProbe does not ask for a unicast response, which Avahi would get (section 15.1).

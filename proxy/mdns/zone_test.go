@@ -81,7 +81,7 @@ func (b *bench) hearQuery(cached, probed []dns.RR) {
 }
 
 func (b *bench) hearResponse(records []dns.RR) {
-	b.zone.hear(b.now, &dns.Msg{MsgHdr: dns.MsgHdr{Response: true}, Answer: records}, neighbour)
+	b.zone.hear(b.now, &dns.Msg{Response: true, Answer: records}, neighbour)
 }
 
 func TestAnswers(t *testing.T) {
@@ -135,7 +135,7 @@ func TestRivals(t *testing.T) {
 	b.expect(0, "answer")
 	b.hearResponse(record("192.0.2.9", 120))
 	b.expect(time.Hour, wholeStart)
-	b.zone.hear(b.now, &dns.Msg{MsgHdr: dns.MsgHdr{Response: true}, Answer: record("192.0.2.9", 120)}, netip.AddrPortFrom(neighbour.Addr(), 40000))
+	b.zone.hear(b.now, &dns.Msg{Response: true, Answer: record("192.0.2.9", 120)}, netip.AddrPortFrom(neighbour.Addr(), 40000))
 	b.expect(time.Hour, "")
 	lost(false)
 
@@ -214,7 +214,7 @@ func TestPlan(t *testing.T) {
 }
 
 func FuzzHear(f *testing.F) {
-	for _, msg := range []*dns.Msg{question(dns.TypeANY, dns.ClassINET|unicastResponse), {MsgHdr: dns.MsgHdr{Response: true}, Answer: record("192.0.2.9", 1)}} {
+	for _, msg := range []*dns.Msg{question(dns.TypeANY, dns.ClassINET|unicastResponse), {Response: true, Answer: record("192.0.2.9", 1)}} {
 		packet, _ := msg.Pack()
 		f.Add(packet, uint16(port))
 	}

@@ -94,7 +94,7 @@ func (t *Table) addBaseChains() {
 		t.hook(&nftables.Chain{Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: priority}, rules...)
 	}
 	// Check the source before the destination is translated.
-	early := nftables.ChainPriorityRef(*nftables.ChainPriorityNATDest - 10)
+	early := new(*nftables.ChainPriorityNATDest - 10)
 	filter("firewall-prerouting", nftables.ChainHookPrerouting, early, rule(newConnection(), jump(chainFirewall)))
 	filter("firewall-output", nftables.ChainHookOutput, early, rule(newConnection(), notDirect(), jump(chainFirewall)))
 	filter("filter-input", nftables.ChainHookInput, nftables.ChainPriorityFilter, rule(newConnection(), jump(chainClosed)))

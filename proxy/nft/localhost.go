@@ -33,7 +33,7 @@ func (t *Table) addLocalhostChains() {
 	))
 	t.hook(&nftables.Chain{
 		Name: chainLocalhostInput, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput,
-		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1),
+		Priority: new(*nftables.ChainPriorityNATSource + 1),
 	},
 		rule(f.equal(f.daddr, source), isReply(), f.replace(f.daddr, localhost)),
 		// Nobody else has a reason to send packets there.

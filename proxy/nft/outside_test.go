@@ -33,7 +33,7 @@ func neighbour(t testing.TB, name, address, gateway string) func(func()) {
 	run := func(f func()) { work <- f; <-done }
 	t.Cleanup(func() { close(work) })
 
-	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name}, PeerName: "eth0", PeerNamespace: netlink.NsPid(<-tid)}
+	veth := &netlink.Veth{Name: name, PeerName: "eth0", PeerNamespace: netlink.NsPid(<-tid)}
 	if err := netlink.LinkAdd(veth); err != nil {
 		t.Fatalf("add link %s: %v", name, err)
 	}

@@ -34,7 +34,7 @@ func TestFamiliesPass(t *testing.T) {
 			netnstest.Enter(t)
 			a, b := netnstest.New(t), netnstest.New(t)
 			err := netlink.LinkAdd(&netlink.Veth{
-				LinkAttrs: netlink.LinkAttrs{Name: "eth0", Namespace: netlink.NsFd(a.Fd())}, PeerName: "eth0", PeerNamespace: netlink.NsFd(b.Fd()),
+				Name: "eth0", Namespace: netlink.NsFd(a.Fd()), PeerName: "eth0", PeerNamespace: netlink.NsFd(b.Fd()),
 			})
 			if err != nil {
 				t.Fatal(err)

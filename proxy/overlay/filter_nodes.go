@@ -51,10 +51,8 @@ func (p planner) rejectReason(b netip.Prefix, taken map[netip.Prefix]string) str
 		return fmt.Sprintf("it belongs to node %s", owner)
 	}
 	for _, l := range p.underlay.Links {
-		for _, network := range l.Prefixes {
-			if b.Overlaps(network) {
-				return fmt.Sprintf("it overlaps the network of this box's link %s", l.Name)
-			}
+		if slices.ContainsFunc(l.Prefixes, b.Overlaps) {
+			return fmt.Sprintf("it overlaps the network of this box's link %s", l.Name)
 		}
 	}
 	return ""

@@ -26,9 +26,9 @@ import (
 
 func object(name, address, block string) *corev1.Node {
 	return &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
-		Spec:       corev1.NodeSpec{PodCIDR: block, PodCIDRs: []string{block}},
-		Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address}, {Type: corev1.NodeHostName, Address: name}}},
+		Name:   name,
+		Spec:   corev1.NodeSpec{PodCIDR: block, PodCIDRs: []string{block}},
+		Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address}, {Type: corev1.NodeHostName, Address: name}}},
 	}
 }
 
@@ -224,7 +224,7 @@ func (n node) start(t *testing.T, mode Mode, other node, peer netns.NsHandle) *O
 	t.Cleanup(tables.close)
 	b := realBox{tables, t}
 	if peer != netns.None() {
-		b.must(b.h.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth0", PeerNamespace: netlink.NsFd(int(peer))}))
+		b.must(b.h.LinkAdd(&netlink.Veth{Name: "eth0", PeerName: "eth0", PeerNamespace: netlink.NsFd(int(peer))}))
 	}
 	b.setUp(Uplink{Name: "eth0", MTU: 1500, Prefixes: []netip.Prefix{netip.PrefixFrom(netip.MustParseAddr(n.address), 24)}})
 	lo, err := b.h.LinkByName("lo")
@@ -390,7 +390,7 @@ func Benchmark(b *testing.B) {
 				b.Fatal(err)
 			}
 			defer tables.close()
-			eth0 := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0", Flags: net.FlagUp}, PeerName: "eth0-peer"}
+			eth0 := &netlink.Veth{Name: "eth0", Flags: net.FlagUp, PeerName: "eth0-peer"}
 			peer := func() error {
 				l, err := tables.h.LinkByName("eth0-peer")
 				if err != nil {

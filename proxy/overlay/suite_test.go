@@ -66,7 +66,7 @@ func (b realBox) must(err error) {
 func (b realBox) setUp(l Uplink) {
 	link, err := b.h.LinkByName(l.Name)
 	if err != nil {
-		b.must(b.h.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: l.Name}, PeerName: l.Name + "-peer"}))
+		b.must(b.h.LinkAdd(&netlink.Veth{Name: l.Name, PeerName: l.Name + "-peer"}))
 		peer, err := b.h.LinkByName(l.Name + "-peer")
 		b.must(err)
 		b.must(b.h.LinkSetUp(peer))
@@ -316,7 +316,7 @@ func (b realBox) foreignState() string {
 func TestForeignLink(t *testing.T) {
 	b := newRealBox(t)
 	b.setUp(Uplink{Name: "eth0", MTU: 1500, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/24")}})
-	b.must(b.h.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: testLink}}))
+	b.must(b.h.LinkAdd(&netlink.Bridge{Name: testLink}))
 	s := &script{t: t, box: b, nodes: map[string]Node{}}
 	s.restart(VXLAN)
 	s.do(strings.Fields("node a 192.0.2.1 10.42.0.0/24"))

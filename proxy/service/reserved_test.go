@@ -7,7 +7,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	"k8s.io/utils/ptr"
 
 	"skiff/proxy/service"
 )
@@ -30,7 +29,7 @@ func reserved() *service.Reserved {
 		{Type: corev1.NodeInternalIP, Address: "10.43.0.99"}, // must not become reserved for cluster IPs
 	}}}
 	return service.Reserve(ranges, []*corev1.Node{node}, []*discoveryv1.EndpointSlice{{
-		Ports:     []discoveryv1.EndpointPort{{Port: ptr.To(int32(6443))}},
+		Ports:     []discoveryv1.EndpointPort{{Port: new(int32(6443))}},
 		Endpoints: []discoveryv1.Endpoint{{Addresses: []string{"192.0.2.1"}}},
 	}})
 }
@@ -112,7 +111,7 @@ func TestRefusals(t *testing.T) {
 // TestEndpointsElsewhere checks that endpoints that are not global unicast addresses are ignored.
 func TestEndpointsElsewhere(t *testing.T) {
 	svc := &corev1.Service{Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.20", ClusterIPs: []string{"10.43.0.20"}, Ports: []corev1.ServicePort{{Port: 80}}}}
-	slice := &discoveryv1.EndpointSlice{AddressType: discoveryv1.AddressTypeIPv4, Ports: []discoveryv1.EndpointPort{{Port: ptr.To(int32(6443))}}}
+	slice := &discoveryv1.EndpointSlice{AddressType: discoveryv1.AddressTypeIPv4, Ports: []discoveryv1.EndpointPort{{Port: new(int32(6443))}}}
 	for _, a := range []string{"127.0.0.1", "0.0.0.0", "169.254.169.254", "224.0.0.1", "10.42.0.5"} {
 		slice.Endpoints = append(slice.Endpoints, discoveryv1.Endpoint{Addresses: []string{a}})
 	}

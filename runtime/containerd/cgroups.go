@@ -66,8 +66,8 @@ func cgroupDirs(parent string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		for i := len(found) - 1; i >= 0; i-- {
-			out = append(out, found[i])
+		for _, f := range slices.Backward(found) {
+			out = append(out, f)
 		}
 	}
 	return out, nil
@@ -127,7 +127,7 @@ func processesIn(list func() ([]string, error)) ([]int, error) {
 		if err != nil {
 			continue // a threaded cgroup, or one that was just removed
 		}
-		for _, field := range strings.Fields(string(data)) {
+		for field := range strings.FieldsSeq(string(data)) {
 			if pid, err := strconv.Atoi(field); err == nil && pid > 0 && alive(pid) {
 				pids = append(pids, pid)
 			}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -261,10 +262,8 @@ func restrictOOMScoreAdj() (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("read the process's capabilities: %w", err)
 	}
-	for _, c := range caps {
-		if c == "CAP_SYS_RESOURCE" {
-			return false, nil
-		}
+	if slices.Contains(caps, "CAP_SYS_RESOURCE") {
+		return false, nil
 	}
 	return true, nil
 }

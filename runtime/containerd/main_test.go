@@ -13,7 +13,6 @@ import (
 	"github.com/containernetworking/plugins/pkg/ns"
 
 	"skiff/internal/host/netnstest"
-	"skiff/internal/host/ociruntime"
 	"skiff/internal/programs"
 	"skiff/runtime/cni"
 	"skiff/runtime/containerd"
@@ -127,7 +126,7 @@ func (b *box) config(t testing.TB) containerd.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Runtimes = []containerd.InstalledRuntime{{Runtime: ociruntime.Runtime{Handler: shimHandler}, Path: c.Runc}}
+	c.Runtimes = []containerd.InstalledRuntime{{Handler: shimHandler, Path: c.Runc}}
 	if _, err := b.network().Write(c.CNIConfDir); err != nil {
 		t.Fatal(err)
 	}

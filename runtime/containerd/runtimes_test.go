@@ -51,7 +51,7 @@ func TestFindRuntimes(t *testing.T) {
 	if len(found) != 2 || found[0].Path != filepath.Join(second, "crun") || found[1].Path != filepath.Join(first, "containerd-shim-runsc-v1") {
 		t.Errorf("found %+v", found)
 	}
-	c := &Config{Shim: "/shim", Runtimes: found, Layout: Layout{State: "/state"}}
+	c := &Config{Shim: "/shim", Runtimes: found, State: "/state"}
 	runtimes, _ := criRuntime(c, false)["containerd"].(table)["runtimes"].(table)
 	crun, runsc := runtimes["crun"].(table), runtimes["runsc"].(table)
 	if crun["runtime_path"] != "/shim" || crun["options"].(table)["BinaryName"] != found[0].Path || crun["options"].(table)["Root"] != "/state/crun" {

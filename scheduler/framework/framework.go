@@ -285,8 +285,8 @@ func (f *Framework) Reserve(ctx context.Context, state *CycleState, pod *PodInfo
 
 // Unreserve calls the Reserve plugins' Unreserve in reverse order.
 func (f *Framework) Unreserve(ctx context.Context, state *CycleState, pod *PodInfo, node string) {
-	for i := len(f.reserve) - 1; i >= 0; i-- {
-		f.reserve[i].Unreserve(ctx, state, pod, node)
+	for _, v := range slices.Backward(f.reserve) {
+		v.Unreserve(ctx, state, pod, node)
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/scheduler/framework"
 )
@@ -112,7 +111,7 @@ func build(t *testing.T, calls *[]string, plugins ...*plugin) *framework.Framewo
 
 func nodes(names ...string) (list []*framework.NodeInfo) {
 	for _, n := range names {
-		list = append(list, &framework.NodeInfo{Node: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: n}}})
+		list = append(list, &framework.NodeInfo{Node: &corev1.Node{Name: n}})
 	}
 	return list
 }

@@ -5,7 +5,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
 	"skiff/internal/kube/informers"
@@ -37,7 +36,7 @@ func amounts(cpu, memory string) corev1.ResourceList {
 }
 
 func pod(name, cpu, memory string, change ...func(*corev1.Pod)) *corev1.Pod {
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default"}}
+	p := &corev1.Pod{Name: name, Namespace: "default"}
 	p.Spec.Containers = []corev1.Container{{Name: "c", Image: "example.com/app", Resources: corev1.ResourceRequirements{Requests: amounts(cpu, memory)}}}
 	for _, f := range change {
 		f(p)
@@ -46,7 +45,7 @@ func pod(name, cpu, memory string, change ...func(*corev1.Pod)) *corev1.Pod {
 }
 
 func node(name string, change ...func(*corev1.Node)) *corev1.Node {
-	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"disk": "ssd"}}}
+	n := &corev1.Node{Name: name, Labels: map[string]string{"disk": "ssd"}}
 	n.Status.Allocatable = amounts("2", "1Gi")
 	n.Status.Allocatable[corev1.ResourcePods] = resource.MustParse("10")
 	for _, f := range change {

@@ -108,7 +108,7 @@ func (q *Queue) Set(pod *corev1.Pod) {
 	defer q.mu.Unlock()
 	it, ok := q.items[pod.UID]
 	if !ok {
-		it = &item{QueuedPodInfo: framework.QueuedPodInfo{PodInfo: framework.NewPodInfo(pod), Since: time.Now()}, state: gated}
+		it = &item{PodInfo: framework.NewPodInfo(pod), Since: time.Now(), state: gated}
 		q.items[pod.UID] = it
 		q.enqueue(it)
 		return

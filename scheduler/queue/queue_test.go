@@ -7,7 +7,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"skiff/scheduler/framework"
@@ -31,7 +30,7 @@ func (plugins) IsSchedulableAfter(_ *framework.QueuedPodInfo, ev framework.Clust
 }
 
 func pod(name string) *corev1.Pod {
-	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default", UID: types.UID(name)}}
+	return &corev1.Pod{Name: name, Namespace: "default", UID: types.UID(name)}
 }
 
 var rejection = map[string]bool{"NodeResourcesFit": true}

@@ -61,10 +61,9 @@ func benchFixture(b *testing.B) (*fixture, kubernetes.Interface) {
 func benchPod(i int) *corev1.Pod {
 	quantity := resource.MustParse("100m")
 	limits := corev1.ResourceList{corev1.ResourceCPU: quantity, corev1.ResourceMemory: resource.MustParse("64Mi")}
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
+	p := &corev1.Pod{
 		Name: fmt.Sprintf("pod-%05d", i), Namespace: "default",
-		Labels: map[string]string{"app": fmt.Sprintf("app-%d", i%100), "pod-template-hash": "5b7c8d9f4", "tier": "web"},
-	}}
+		Labels: map[string]string{"app": fmt.Sprintf("app-%d", i%100), "pod-template-hash": "5b7c8d9f4", "tier": "web"}}
 	p.Spec.Containers = []corev1.Container{{
 		Name: "c", Image: "registry.example/app:1.2.3", Command: []string{"/bin/app", "--listen", ":8080"},
 		Env:          []corev1.EnvVar{{Name: "A", Value: "1"}, {Name: "B", Value: "2"}},
@@ -117,7 +116,7 @@ func BenchmarkCreate(b *testing.B) {
 				for range clients {
 					wg.Go(func() {
 						for k := int(i.Add(1)); k <= b.N; k = int(i.Add(1)) {
-							cm := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("cm-", k)}, Data: data}
+							cm := &corev1.ConfigMap{Name: fmt.Sprint("cm-", k), Data: data}
 							if _, err := c.CoreV1().ConfigMaps("default").Create(context.Background(), cm, metav1.CreateOptions{}); err != nil {
 								b.Error(err)
 								return
@@ -321,7 +320,7 @@ func BenchmarkAudit(b *testing.B) {
 // BenchmarkApply changes the image of a deployment, by update and by server-side apply, in JSON.
 func BenchmarkApply(b *testing.B) {
 	pod := benchPod(1)
-	d := &appsv1.Deployment{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "Deployment"}, ObjectMeta: metav1.ObjectMeta{Name: "d", Labels: pod.Labels}}
+	d := &appsv1.Deployment{APIVersion: "apps/v1", Kind: "Deployment", Name: "d", Labels: pod.Labels}
 	d.Spec.Selector = &metav1.LabelSelector{MatchLabels: pod.Labels}
 	d.Spec.Template.Labels, d.Spec.Template.Spec.Containers = pod.Labels, pod.Spec.Containers
 	d.Spec.Template.Spec.Volumes = []corev1.Volume{{Name: "token"}}

@@ -54,7 +54,7 @@ func TestEventsOfBothGroups(t *testing.T) {
 	c := kubernetes.NewForConfigOrDie(f.local)
 	ctx := testContext(t)
 	_, err := c.CoreV1().Events("default").Create(ctx, &corev1.Event{
-		ObjectMeta: metav1.ObjectMeta{Name: "e"}, Message: "text", Type: "Normal", Reason: "Why",
+		Name: "e", Message: "text", Type: "Normal", Reason: "Why",
 		InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "p", Namespace: "default"},
 	}, metav1.CreateOptions{})
 	if err != nil {

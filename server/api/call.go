@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -224,10 +225,8 @@ func (w *warnings) AddWarning(agent, text string) {
 	if text == "" || w.header == nil || w.cutting && w.written >= warningsTotal {
 		return // the limit is reached, and a request can cause very many warnings
 	}
-	for _, t := range w.texts {
-		if t == text {
-			return
-		}
+	if slices.Contains(w.texts, text) {
+		return
 	}
 	w.texts = append(w.texts, text)
 	if w.cutting {

@@ -49,7 +49,7 @@ func TestCBOR(t *testing.T) {
 	}
 	defer w.Stop()
 	binary := map[string][]byte{"b": {0, 0xff}}
-	created, err := c.Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "a"}, BinaryData: binary}, metav1.CreateOptions{})
+	created, err := c.Create(ctx, &corev1.ConfigMap{Name: "a", BinaryData: binary}, metav1.CreateOptions{})
 	if err != nil || !bytes.Equal(created.BinaryData["b"], binary["b"]) || len(created.ManagedFields) != 1 {
 		t.Fatalf("created %v, %v", created, err)
 	}

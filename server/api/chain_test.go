@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -52,10 +53,8 @@ func (r rules) Authorize(_ context.Context, a authorizer.Attributes) (authorizer
 		what = a.GetResource() + " " + a.GetName()
 	}
 	asked := strings.TrimSpace(fmt.Sprintf("%s %s %s", a.GetUser().GetName(), a.GetVerb(), what))
-	for _, allowed := range r {
-		if allowed == asked {
-			return authorizer.DecisionAllow, "", nil
-		}
+	if slices.Contains(r, asked) {
+		return authorizer.DecisionAllow, "", nil
 	}
 	return authorizer.DecisionNoOpinion, "no rule for " + asked, nil
 }

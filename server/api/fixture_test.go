@@ -136,9 +136,8 @@ func deployments() *registry.Resource {
 			{Name: "scale", Scale: &registry.Scale{
 				Get: func(o registry.Object) (*autoscalingv1.Scale, error) {
 					d := o.(*appsv1.Deployment)
-					s := &autoscalingv1.Scale{ObjectMeta: metav1.ObjectMeta{
-						Name: d.Name, Namespace: d.Namespace, UID: d.UID, ResourceVersion: d.ResourceVersion, CreationTimestamp: d.CreationTimestamp,
-					}}
+					s := &autoscalingv1.Scale{
+						Name: d.Name, Namespace: d.Namespace, UID: d.UID, ResourceVersion: d.ResourceVersion, CreationTimestamp: d.CreationTimestamp}
 					if d.Spec.Replicas != nil {
 						s.Spec.Replicas = *d.Spec.Replicas
 					}
@@ -238,7 +237,7 @@ func testContext(t testing.TB) context.Context {
 }
 
 func configMap(name string, data ...string) *corev1.ConfigMap {
-	c := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default"}, Data: map[string]string{}}
+	c := &corev1.ConfigMap{Name: name, Namespace: "default", Data: map[string]string{}}
 	for i := 0; i+1 < len(data); i += 2 {
 		c.Data[data[i]] = data[i+1]
 	}

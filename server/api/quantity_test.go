@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
@@ -56,7 +55,7 @@ func protobufPod(t *testing.T, cpu string, before []byte) string {
 	t.Helper()
 	const number = "7777777777777"
 	// The end of the UID and the tag of the resourceVersion look like an exponent.
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", UID: "11e45", Labels: map[string]string{"a": "1e1000"}}}
+	p := &corev1.Pod{Name: "p", UID: "11e45", Labels: map[string]string{"a": "1e1000"}}
 	limits := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(number)}
 	p.Spec.Containers = []corev1.Container{{Name: "c", Resources: corev1.ResourceRequirements{Limits: limits}}}
 	raw, err := p.Marshal()
@@ -64,8 +63,8 @@ func protobufPod(t *testing.T, cpu string, before []byte) string {
 		t.Fatal(err)
 	}
 	unknown := runtime.Unknown{
-		TypeMeta: runtime.TypeMeta{APIVersion: "v1", Kind: "Pod"},
-		Raw:      append(before, bytes.Replace(raw, []byte(number), []byte(cpu), 1)...),
+		APIVersion: "v1", Kind: "Pod",
+		Raw: append(before, bytes.Replace(raw, []byte(number), []byte(cpu), 1)...),
 	}
 	if raw, err = unknown.Marshal(); err != nil {
 		t.Fatal(err)

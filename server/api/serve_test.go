@@ -77,7 +77,7 @@ func TestServeEndsWatches(t *testing.T) {
 	for name, conf := range map[string]*tls.Config{"http": nil, "https": server} {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, conf)
-			c := kubernetes.NewForConfigOrDie(&rest.Config{Host: name + "://" + s.addr, TLSClientConfig: rest.TLSClientConfig{Insecure: conf != nil}})
+			c := kubernetes.NewForConfigOrDie(&rest.Config{Host: name + "://" + s.addr, Insecure: conf != nil})
 			w, err := c.CoreV1().Pods("").Watch(t.Context(), metav1.ListOptions{})
 			if err != nil {
 				t.Fatal(err)
@@ -131,7 +131,7 @@ func TestGoaway(t *testing.T) {
 	defer s.end(t)
 	var dials atomic.Int32
 	c := kubernetes.NewForConfigOrDie(&rest.Config{
-		Host: "https://" + s.addr, TLSClientConfig: rest.TLSClientConfig{Insecure: true}, QPS: -1,
+		Host: "https://" + s.addr, Insecure: true, QPS: -1,
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			dials.Add(1)
 			return new(net.Dialer).DialContext(ctx, network, addr)

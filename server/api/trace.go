@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 
 	"k8s.io/apiserver/pkg/authentication/user"
 
@@ -36,15 +37,16 @@ func (c *call) spanName() string {
 	if !i.IsResourceRequest {
 		return c.r.Method
 	}
-	name := c.r.Method + " /" + i.APIPrefix
+	var name strings.Builder
+	name.WriteString(c.r.Method + " /" + i.APIPrefix)
 	for _, part := range [][2]string{
 		{i.APIGroup, i.APIGroup}, {i.APIVersion, i.APIVersion}, {i.Namespace, "namespaces/{:namespace}"}, {i.Resource, i.Resource}, {i.Name, "{:name}"}, {i.Subresource, i.Subresource},
 	} {
 		if part[0] != "" {
-			name += "/" + part[1]
+			name.WriteString("/" + part[1])
 		}
 	}
-	return name
+	return name.String()
 }
 
 // endTrace ends the span of the request. That of a watch ends where its stream begins.

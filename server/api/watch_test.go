@@ -116,7 +116,7 @@ func TestWatchBySelectors(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer byName.Stop()
-		p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p"}}
+		p := &corev1.Pod{Name: "p"}
 		steps := []func(){
 			func() {},
 			func() { p.Labels = map[string]string{"on": "1"} },
@@ -128,7 +128,7 @@ func TestWatchBySelectors(t *testing.T) {
 			step()
 			var err error
 			if i == 0 {
-				_, err = pods.Create(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "pp"}}, metav1.CreateOptions{})
+				_, err = pods.Create(ctx, &corev1.Pod{Name: "pp"}, metav1.CreateOptions{})
 				if err == nil {
 					p, err = pods.Create(ctx, p, metav1.CreateOptions{})
 				}
@@ -208,7 +208,7 @@ func TestWatchList(t *testing.T) {
 			}
 		}
 		w, err := cms.Watch(ctx, metav1.ListOptions{
-			SendInitialEvents: ptr.To(true), AllowWatchBookmarks: true, ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan,
+			SendInitialEvents: new(true), AllowWatchBookmarks: true, ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan,
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -237,13 +237,13 @@ func TestBookmarks(t *testing.T) {
 		}
 		c := kubernetes.NewForConfigOrDie(apiclient.InProcess(srv, &user.DefaultInfo{Name: "test"}))
 		ctx, cancel := context.WithCancel(t.Context())
-		w, err := c.CoreV1().ConfigMaps("default").Watch(ctx, metav1.ListOptions{AllowWatchBookmarks: true, ResourceVersion: "0", SendInitialEvents: ptr.To(false), ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan})
+		w, err := c.CoreV1().ConfigMaps("default").Watch(ctx, metav1.ListOptions{AllowWatchBookmarks: true, ResourceVersion: "0", SendInitialEvents: new(false), ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan})
 		if err != nil {
 			t.Fatal(err)
 		}
 		start := time.Now()
 		// Bookmarks for changes to other resources come after a minute.
-		if _, err := c.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "n"}}, metav1.CreateOptions{}); err != nil {
+		if _, err := c.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{Name: "n"}, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		e := <-w.ResultChan()
@@ -287,7 +287,7 @@ func TestOwnInformersSleep(t *testing.T) {
 		if e := <-w.ResultChan(); e.Type != watch.Bookmark {
 			t.Fatalf("the initial events end with %s %v", e.Type, e.Object)
 		}
-		if _, err := c.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "n"}}, metav1.CreateOptions{}); err != nil {
+		if _, err := c.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{Name: "n"}, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		select {

@@ -104,7 +104,7 @@ func (s *stream) tableFrame(typ watch.EventType, in stored) ([]byte, error) {
 // encodeTable encodes an event with a Table of one row. The stream's first Table includes the
 // column definitions.
 func (s *stream) encodeTable(typ watch.EventType, version string, row metav1.TableRow) ([]byte, error) {
-	t := &metav1.Table{ListMeta: metav1.ListMeta{ResourceVersion: version}, Rows: []metav1.TableRow{row}}
+	t := &metav1.Table{ResourceVersion: version, Rows: []metav1.TableRow{row}}
 	t.SetGroupVersionKind(schema.GroupVersionKind{Group: metav1.GroupName, Version: s.o.metaVersion, Kind: "Table"})
 	if !s.headed {
 		t.ColumnDefinitions = s.ep.columns()

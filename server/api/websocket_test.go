@@ -21,7 +21,7 @@ func TestWatchOverWebSocket(t *testing.T) {
 	defer conn.Close()
 	cms := kubernetes.NewForConfigOrDie(f.local).CoreV1().ConfigMaps("default")
 	for _, name := range []string{"a", "b"} {
-		if _, err := cms.Create(testContext(t), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{}); err != nil {
+		if _, err := cms.Create(testContext(t), &corev1.ConfigMap{Name: name}, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}

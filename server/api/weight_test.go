@@ -139,7 +139,7 @@ func testAllowances(t *testing.T) {
 	_, _ = create(other, "a", "unnoticed-1"), create(other, "a", "unnoticed-2")
 	expect("another server, after a sixteenth", create(other, "a", "noticed"), true)
 	expect("another namespace", create(one, "b", "x"), false)
-	_, err := client.Secrets("a").Create(t.Context(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "x"}}, metav1.CreateOptions{})
+	_, err := client.Secrets("a").Create(t.Context(), &corev1.Secret{Name: "x"}, metav1.CreateOptions{})
 	expect("another allowance", err, false)
 
 	list, err := client.ConfigMaps("a").List(t.Context(), metav1.ListOptions{})

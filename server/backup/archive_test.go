@@ -137,7 +137,7 @@ func TestScheduler(t *testing.T) {
 		cluster := "a"
 		run := func(node string, d time.Duration) {
 			k := backup.NewScheduler(backup.Config{
-				Storage: place, Origin: backup.Origin{Node: node, Cluster: cluster, Store: "s"}, Interval: 12 * time.Hour, Keep: 5, Log: slog.New(slog.DiscardHandler),
+				Storage: place, Node: node, Cluster: cluster, Store: "s", Interval: 12 * time.Hour, Keep: 5, Log: slog.New(slog.DiscardHandler),
 				Revision: func() int64 { revision++; return revision },
 				Write: func(_ context.Context, w io.Writer) error {
 					_, err := io.WriteString(w, "x")

@@ -110,7 +110,7 @@ func parseName(f objectstore.File) (ArchiveInfo, bool) {
 		return ArchiveInfo{}, false
 	}
 	// If a part is malformed, the comparison of the names fails.
-	a := ArchiveInfo{File: f, Origin: Origin{Node: parts[0], Cluster: parts[1]}}
+	a := ArchiveInfo{File: f, Node: parts[0], Cluster: parts[1]}
 	if len(parts) == 6 {
 		a.Store = parts[2]
 		a.Number, _ = strconv.ParseInt(parts[3], 10, 64)

@@ -123,7 +123,7 @@ func addTarget(list []Target, t Target) []Target {
 
 // Targets returns those of all servers, in the order of their names.
 func (s *Server) Targets(ctx context.Context) (all []Target, err error) {
-	records, err := s.Records.List(ctx, targetsPrefix, store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}})
+	records, err := s.Records.List(ctx, targetsPrefix, store.ListOptions{Stale: true})
 	for _, item := range records.Items {
 		var list []Target
 		err = errors.Join(err, json.Unmarshal(item.Value, &list))

@@ -29,8 +29,8 @@ func TestDisabledPartsAreShared(t *testing.T) {
 func TestPartsTakeNothingAlong(t *testing.T) {
 	for _, part := range Parts {
 		switches, off := reflect.ValueOf(switchesOf([]string{part})), 0
-		for i := range switches.NumField() {
-			if switches.Field(i).Bool() {
+		for _, field := range switches.Fields() {
+			if field.Bool() {
 				off++
 			}
 		}

@@ -120,7 +120,7 @@ const podSpec = `{containers: [{name: c, image: i}]}`
 
 func scenario(t *testing.T, ctx context.Context, c kubernetes.Interface) {
 	for _, ns := range []string{"default", "kube-system", "app"} {
-		_, err := c.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}, metav1.CreateOptions{})
+		_, err := c.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{Name: ns}, metav1.CreateOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +131,7 @@ func scenario(t *testing.T, ctx context.Context, c kubernetes.Interface) {
 			t.Fatal(err)
 		}
 	}
-	must(c.CoreV1().Nodes().Create(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}, metav1.CreateOptions{}))
+	must(c.CoreV1().Nodes().Create(ctx, &corev1.Node{Name: "n1"}, metav1.CreateOptions{}))
 	must(c.AppsV1().Deployments("app").Create(ctx, decode[appsv1.Deployment](t, `
 metadata: {name: web}
 spec: {replicas: 3, selector: {matchLabels: {app: web}}, template: {metadata: {labels: {app: web}}, spec: `+podSpec+`}}`), metav1.CreateOptions{}))
@@ -219,7 +219,7 @@ func playAgent(ctx context.Context, c kubernetes.Interface) error {
 		case p.DeletionTimestamp != nil:
 			_ = pods.Delete(ctx, p.Name, *metav1.NewDeleteOptions(0))
 		case p.Spec.NodeName == "":
-			_ = pods.Bind(ctx, &corev1.Binding{ObjectMeta: metav1.ObjectMeta{Name: p.Name}, Target: corev1.ObjectReference{Kind: "Node", Name: "n1"}}, metav1.CreateOptions{})
+			_ = pods.Bind(ctx, &corev1.Binding{Name: p.Name, Target: corev1.ObjectReference{Kind: "Node", Name: "n1"}}, metav1.CreateOptions{})
 		case p.Status.Phase == corev1.PodPending:
 			p.Status.Phase, p.Status.PodIP, p.Status.PodIPs = corev1.PodRunning, "10.42.0.9", []corev1.PodIP{{IP: "10.42.0.9"}}
 			p.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Now()}}

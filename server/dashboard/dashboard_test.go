@@ -12,7 +12,6 @@ import (
 	"testing/fstest"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/endpoints/request"
@@ -74,7 +73,7 @@ func TestPage(t *testing.T) {
 func TestHistory(t *testing.T) {
 	pods := cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil)
 	for _, name := range []string{"good", "huge", "nonsense"} {
-		_ = pods.Add(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "mine", Name: name}, Spec: corev1.PodSpec{NodeName: name}})
+		_ = pods.Add(&corev1.Pod{Namespace: "mine", Name: name, Spec: corev1.PodSpec{NodeName: name}})
 	}
 	answers := map[string]string{"good": `{"latest":{"cpu":2}}`, "huge": `{"latest":{"cpu":-9,"sent":3e38}}`, "nonsense": "<html>"}
 	h := &dashboard.History{

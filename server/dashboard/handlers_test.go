@@ -117,11 +117,11 @@ func TestHistoryOfNodes(t *testing.T) {
 			},
 		}
 		for request, want := range map[string]string{
-			"GET /?node=a&node=b&node=a": `"latest":{"cpu":2,.*"minutes":\[{"cpu":4,`,
-			"GET /?node=a&latest":        `"latest":{"cpu":5,`,
+			"GET /?node=a&node=b&node=a":                                  `"latest":{"cpu":2,.*"minutes":\[{"cpu":4,`,
+			"GET /?node=a&latest":                                         `"latest":{"cpu":5,`,
 			"GET /?node=old&node=hanging&node=a&node=down&node=talkative": `"latest":{"cpu":1,.*"missing":\["down","hanging","old","talkative"\]`,
 			"GET /?" + strings.Repeat("node=a&", 101):                     `"code":400`,
-			"POST /?node=a": `"code":400`,
+			"POST /?node=a":                                               `"code":400`,
 		} {
 			method, target, _ := strings.Cut(request, " ")
 			if got := send(h, method, target, "").Body.String(); !regexp.MustCompile(want).MatchString(got) {

@@ -54,7 +54,7 @@ func (s Search) Serve(r *http.Request) (any, error) {
 			continue
 		}
 		most := len(hits) + maxHits
-		if _, err := s.Store.List(r.Context(), prefix, store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}, Lean: true, Filter: func(key string, _ []byte, _ int64) bool {
+		if _, err := s.Store.List(r.Context(), prefix, store.ListOptions{Stale: true, Lean: true, Filter: func(key string, _ []byte, _ int64) bool {
 			_, rest, _ := strings.Cut(key, "/")
 			in, name := path.Split(rest)
 			if len(hits) < most && !slices.ContainsFunc(words, func(w string) bool {

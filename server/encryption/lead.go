@@ -90,7 +90,7 @@ func (k *Keys) serversWithoutKEK(ctx context.Context, notes map[string]serverRec
 
 // serverRecords returns the records of all servers by name.
 func (k *Keys) serverRecords(ctx context.Context) (map[string]serverRecord, error) {
-	list, err := k.cfg.Store.List(ctx, serversPrefix, store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}})
+	list, err := k.cfg.Store.List(ctx, serversPrefix, store.ListOptions{Stale: true})
 	if err != nil {
 		return nil, err
 	}

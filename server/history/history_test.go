@@ -67,12 +67,12 @@ func inVirtualTime(t *testing.T, test func(*fixture)) {
 			f.objects[i] = cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil)
 		}
 		f.createShop()
-		_ = f.objects[1].Add(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "box"}, Status: corev1.NodeStatus{
+		_ = f.objects[1].Add(&corev1.Node{Name: "box", Status: corev1.NodeStatus{
 			Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
 		}})
 		means := resourcemetrics.Means{Node: &resourcemetrics.Sample{Memory: 1 << 30}, Pods: map[string]*resourcemetrics.Sample{}}
 		for i := range maxSeries + 10 {
-			_ = f.objects[2].Add(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: fmt.Sprint(i)}, Spec: corev1.PodSpec{NodeName: "box"}})
+			_ = f.objects[2].Add(&corev1.Pod{Namespace: "shop", Name: fmt.Sprint(i), Spec: corev1.PodSpec{NodeName: "box"}})
 			means.Pods[fmt.Sprint("shop/", i)] = &resourcemetrics.Sample{Memory: float32(i)}
 		}
 		usage, _ := json.Marshal(means)
@@ -100,7 +100,7 @@ func inVirtualTime(t *testing.T, test func(*fixture)) {
 }
 
 func (f *fixture) createShop() {
-	_ = f.objects[0].Add(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shop", CreationTimestamp: metav1.Now()}})
+	_ = f.objects[0].Add(&corev1.Namespace{Name: "shop", CreationTimestamp: metav1.Now()})
 }
 
 func (f *fixture) start(loop func(context.Context)) {
@@ -126,7 +126,7 @@ func (f *fixture) entries(name, query string) []Entry {
 }
 
 func (f *fixture) crash(namespace, name string) {
-	old := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Spec: corev1.PodSpec{NodeName: "box"}}
+	old := &corev1.Pod{Namespace: namespace, Name: name, Spec: corev1.PodSpec{NodeName: "box"}}
 	now := old.DeepCopy()
 	now.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", State: corev1.ContainerState{
 		Terminated: &corev1.ContainerStateTerminated{Reason: "Error", ExitCode: 3},
@@ -279,7 +279,7 @@ func TestDescribe(t *testing.T) {
 		return &corev1.Secret{Data: map[string][]byte{"key": []byte(value)}}
 	}
 	volume := &corev1.PersistentVolume{Spec: corev1.PersistentVolumeSpec{ClaimRef: &corev1.ObjectReference{Namespace: "shop", Name: "data"}}}
-	ending := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: new(metav1.Now())}}
+	ending := &corev1.Secret{DeletionTimestamp: new(metav1.Now())}
 	for i, c := range []struct {
 		old, now registry.Object
 		want     string

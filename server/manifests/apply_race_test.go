@@ -13,7 +13,7 @@ import (
 // TestApplyLosesRace lets another client create or delete the object between apply's read and its write.
 func TestApplyLosesRace(t *testing.T) {
 	it := &item{
-		document: document{gvk: corev1.SchemeGroupVersion.WithKind("ConfigMap"), json: []byte(`{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a"}}`)},
+		gvk: corev1.SchemeGroupVersion.WithKind("ConfigMap"), json: []byte(`{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a"}}`),
 		identity: identity{namespace: "shop", name: "a"}, resource: corev1.SchemeGroupVersion.WithResource("configmaps"), file: "a.yaml",
 	}
 	client := fake.NewSimpleDynamicClient(runtime.NewScheme())

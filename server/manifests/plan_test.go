@@ -3,8 +3,6 @@ package manifests
 import (
 	"strings"
 	"testing"
-
-	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
 func id(s string) identity {
@@ -19,7 +17,7 @@ func id(s string) identity {
 func of(file string, ids ...string) (items []*item, rec *fileRecord) {
 	rec = &fileRecord{file: file}
 	for n, s := range ids {
-		items = append(items, &item{document: document{number: n + 1, json: []byte(file)}, identity: id(s), file: file})
+		items = append(items, &item{number: n + 1, json: []byte(file), identity: id(s), file: file})
 		rec.Objects = append(rec.Objects, id(s))
 	}
 	return items, rec
@@ -90,9 +88,9 @@ func TestPlan(t *testing.T) {
 
 func TestIdentities(t *testing.T) {
 	for _, i := range []identity{
-		{GroupKind: schema.GroupKind{Kind: "Namespace"}, name: "shop"},
-		{GroupKind: schema.GroupKind{Group: "apps", Kind: "Deployment"}, namespace: "shop", name: "web"},
-		{GroupKind: schema.GroupKind{Group: "rbac.authorization.k8s.io", Kind: "ClusterRole"}, name: "system:node"},
+		{Kind: "Namespace", name: "shop"},
+		{Group: "apps", Kind: "Deployment", namespace: "shop", name: "web"},
+		{Group: "rbac.authorization.k8s.io", Kind: "ClusterRole", name: "system:node"},
 	} {
 		if got, ok := parseIdentity(i.String()); !ok || got != i {
 			t.Errorf("%s is parsed as %v, %v", i, got, ok)

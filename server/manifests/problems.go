@@ -96,9 +96,8 @@ func (p *syncState) publishProblems(ctx context.Context) error {
 }
 
 func problemsObject() *corev1.ConfigMap {
-	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
-		Namespace: metav1.NamespaceSystem, Name: problemsName, Labels: map[string]string{"app.kubernetes.io/managed-by": "skiff"},
-	}}
+	return &corev1.ConfigMap{
+		Namespace: metav1.NamespaceSystem, Name: problemsName, Labels: map[string]string{"app.kubernetes.io/managed-by": "skiff"}}
 }
 
 // Check returns the problems for the problem engine. Finding objects that are missing takes a request for each.

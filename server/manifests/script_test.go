@@ -154,7 +154,7 @@ func newScript(t *testing.T, ar *txtar.Archive) *script {
 		}, clock.RealClock{})},
 	})
 	for _, ns := range []string{"default", "kube-system"} {
-		if _, err := s.Client.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}, metav1.CreateOptions{}); err != nil {
+		if _, err := s.Client.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{Name: ns}, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -89,13 +89,14 @@ func (n *Notice) text() string {
 	if !n.Ended.IsZero() {
 		return fmt.Sprintf("Resolved: %s (%s, from %s to %s)", n.Cause, n.Name, n.Since.Local().Format(layout), n.Ended.Local().Format(layout))
 	}
-	text := fmt.Sprintf("%s: %s (%s, since %s)\n", strings.ToUpper(string(n.Severity)), n.Cause, n.Name, n.Since.Local().Format(layout))
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("%s: %s (%s, since %s)\n", strings.ToUpper(string(n.Severity)), n.Cause, n.Name, n.Since.Local().Format(layout)))
 	if len(n.Applications) > 0 {
-		text += "Affects: " + texts.Some(n.Applications, 5) + "\n"
+		text.WriteString("Affects: " + texts.Some(n.Applications, 5) + "\n")
 	}
-	text += "What to do: " + n.Advice
+	text.WriteString("What to do: " + n.Advice)
 	for _, s := range n.Symptoms {
-		text += "\nAlso: " + s.Cause
+		text.WriteString("\nAlso: " + s.Cause)
 	}
-	return text
+	return text.String()
 }

@@ -27,7 +27,7 @@ func TestNextLeaderContinues(t *testing.T) {
 	}))
 	defer target.Close()
 	s, isServer := storetest.NewMemory(t), func(string) bool { return true }
-	(&Service{Sender: Sender{Server: "a"}, Store: s, Options: Options{URLs: []string{target.URL, "nonsense"}, Heartbeats: []string{target.URL}}}).Publish(t.Context())
+	(&Service{Server: "a", Store: s, Options: Options{URLs: []string{target.URL, "nonsense"}, Heartbeats: []string{target.URL}}}).Publish(t.Context())
 	lost := health.Critical.Problem("NodeLost", "a is lost", "")
 	for _, term := range []struct {
 		leader  string
@@ -38,7 +38,7 @@ func TestNextLeaderContinues(t *testing.T) {
 		{"c", map[string]health.Problem{lost.ID(): lost}, ""},
 		{"b", nil, "Skiff on b: resolved: a is lost"},
 	} {
-		leader := &Service{Sender: Sender{Server: term.leader}, Store: s, IsServer: isServer}
+		leader := &Service{Server: term.leader, Store: s, IsServer: isServer}
 		leader.Run(t.Context(), true, func(ctx context.Context, update func(context.Context, map[string]health.Problem)) {
 			update(ctx, term.lasting)
 			if r, _ := leader.Check(ctx); len(r.Problems) != 1 || r.Problems[0].Name != failing {
@@ -57,9 +57,9 @@ func TestNextLeaderContinues(t *testing.T) {
 
 func TestSettingOutlivesItsServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Service{Sender: Sender{Server: "b"}, Store: storetest.NewMemory(t), IsServer: func(string) bool { return false }}
+		s := &Service{Server: "b", Store: storetest.NewMemory(t), IsServer: func(string) bool { return false }}
 		for _, end := range []func(){func() { time.Sleep(orphanTime + time.Second) }, func() { s.Options.URLs = []string{"new"} }} {
-			(&Service{Sender: Sender{Server: "a"}, Store: s.Store, Options: Options{URLs: []string{"old"}}}).Publish(t.Context())
+			(&Service{Server: "a", Store: s.Store, Options: Options{URLs: []string{"old"}}}).Publish(t.Context())
 			if problems, o := s.checkOrphans(t.Context()), s.options(t.Context()); len(problems) != 1 || !slices.Equal(o.URLs, []string{"old"}) {
 				t.Errorf("at first: %v, %v", problems, o)
 			}

@@ -142,7 +142,7 @@ func (r *Registry) count(ctx context.Context, a *Allowance, namespace string, u 
 	begin, stored := time.Now(), int64(0)
 	for _, s := range stores {
 		add := func(_ string, value []byte, _ int64) bool { stored += s.weigh(value); return false }
-		if _, err := r.backend.List(ctx, s.prefix+namespace+"/", store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}, Filter: add}); err != nil {
+		if _, err := r.backend.List(ctx, s.prefix+namespace+"/", store.ListOptions{Stale: true, Filter: add}); err != nil {
 			return err
 		}
 	}

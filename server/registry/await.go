@@ -31,7 +31,7 @@ func await(ctx context.Context, s store.Store, prefix string, wanted func(key st
 			return false, nil
 		}
 		defer w.Close()
-		list, err := s.List(ctx, prefix, store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}, Limit: 1, Filter: func(key string, _ []byte, _ int64) bool {
+		list, err := s.List(ctx, prefix, store.ListOptions{Stale: true, Limit: 1, Filter: func(key string, _ []byte, _ int64) bool {
 			return wanted(key)
 		}})
 		found := err == nil && len(list.Items) > 0

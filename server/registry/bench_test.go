@@ -5,19 +5,16 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 )
 
 // storedPod returns an encoded pod with a typical number of labels and containers.
 func storedPod(b *testing.B) []byte {
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: "web-7d4b9c6f5-x2x4k", Namespace: "shop", UID: "0c3f5f0e-7b6c-4a52-8a7e-5f3f1d0c9b11", Generation: 1,
-			Labels:      map[string]string{"app.kubernetes.io/name": "web", "app.kubernetes.io/instance": "web", "pod-template-hash": "7d4b9c6f5"},
-			Annotations: map[string]string{"prometheus.io/scrape": "true"},
-		},
-		Spec: corev1.PodSpec{NodeName: "box-3"},
+		Name: "web-7d4b9c6f5-x2x4k", Namespace: "shop", UID: "0c3f5f0e-7b6c-4a52-8a7e-5f3f1d0c9b11", Generation: 1,
+		Labels:      map[string]string{"app.kubernetes.io/name": "web", "app.kubernetes.io/instance": "web", "pod-template-hash": "7d4b9c6f5"},
+		Annotations: map[string]string{"prometheus.io/scrape": "true"},
+		Spec:        corev1.PodSpec{NodeName: "box-3"},
 	}
 	for i := range 2 {
 		pod.Spec.Containers = append(pod.Spec.Containers, corev1.Container{Name: fmt.Sprint("c", i), Image: "registry.example.org/shop/web:1.2.3", Env: make([]corev1.EnvVar, 10)})

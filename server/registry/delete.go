@@ -323,8 +323,7 @@ func (s *Store) commitRemovals(ctx context.Context, ops []store.Op, items []stor
 	if err == nil {
 		s.observeRemovals(ctx, items)
 	}
-	var conflict *store.ConflictError
-	if !errors.As(err, &conflict) {
+	if _, ok := errors.AsType[*store.ConflictError](err); !ok {
 		return s.apiError(err, "")
 	}
 	// Some objects changed in the meantime, so delete them one by one.

@@ -58,7 +58,7 @@ func (s *Store) reap(ctx context.Context, log *slog.Logger) {
 // expire removes expired objects and returns when to check again. next is zero if there were no
 // objects left at revision.
 func (s *Store) expire(ctx context.Context) (next time.Time, revision int64, err error) {
-	list, err := s.reg.backend.List(ctx, s.prefix, store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}})
+	list, err := s.reg.backend.List(ctx, s.prefix, store.ListOptions{Stale: true})
 	if err != nil {
 		return time.Time{}, 0, err
 	}

@@ -269,7 +269,7 @@ func (r reader) List(ctx context.Context, resource schema.GroupResource, namespa
 	if namespace != "" {
 		prefix += namespace + "/"
 	}
-	list, err := r.r.backend.List(ctx, prefix, store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}})
+	list, err := r.r.backend.List(ctx, prefix, store.ListOptions{Stale: true})
 	if err != nil {
 		return nil, err
 	}

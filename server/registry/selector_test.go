@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 
 	"skiff/server/registry"
@@ -27,10 +26,10 @@ func TestFieldSelectors(t *testing.T) {
 		},
 	})
 	for _, pod := range []*corev1.Pod{
-		{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "one"}, Spec: corev1.PodSpec{NodeName: "n1"}},
-		{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "two"}, Spec: corev1.PodSpec{NodeName: "n2", HostNetwork: true}},
-		{ObjectMeta: metav1.ObjectMeta{Namespace: "b", Name: "one"}, Spec: corev1.PodSpec{NodeName: "n1", HostNetwork: true}},
-		{ObjectMeta: metav1.ObjectMeta{Namespace: "b", Name: "new"}},
+		{Namespace: "a", Name: "one", Spec: corev1.PodSpec{NodeName: "n1"}},
+		{Namespace: "a", Name: "two", Spec: corev1.PodSpec{NodeName: "n2", HostNetwork: true}},
+		{Namespace: "b", Name: "one", Spec: corev1.PodSpec{NodeName: "n1", HostNetwork: true}},
+		{Namespace: "b", Name: "new"},
 	} {
 		if _, err := s.Create(t.Context(), pod, registry.Hooks{}, false); err != nil {
 			t.Fatal(err)
@@ -90,7 +89,7 @@ func TestIndexedField(t *testing.T) {
 	}
 	specs[1], specs[2], specs[3] = corev1.PodSpec{}, corev1.PodSpec{NodeName: "n"}, corev1.PodSpec{NodeName: "n", SchedulerName: "s"}
 	for i, spec := range specs {
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "p" + strconv.Itoa(i)}, Spec: spec}
+		pod := &corev1.Pod{Namespace: "a", Name: "p" + strconv.Itoa(i), Spec: spec}
 		if _, err := s.Create(t.Context(), pod, registry.Hooks{}, false); err != nil {
 			t.Fatal(err)
 		}

@@ -66,7 +66,7 @@ func services() *registry.Resource {
 }
 
 func service(name string, ports ...int32) *corev1.Service {
-	s := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default"}}
+	s := &corev1.Service{Name: name, Namespace: "default"}
 	for _, p := range ports {
 		s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{NodePort: p})
 	}
@@ -231,7 +231,7 @@ func TestEventsExpire(t *testing.T) {
 		wg.Go(func() { r.Reap(ctx, slog.New(slog.DiscardHandler)) })
 		create := func(s *registry.Store, name string) {
 			t.Helper()
-			_, err := s.Create(ctx, &corev1.Event{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default"}}, registry.Hooks{}, false)
+			_, err := s.Create(ctx, &corev1.Event{Name: name, Namespace: "default"}, registry.Hooks{}, false)
 			if err != nil {
 				t.Fatal(err)
 			}

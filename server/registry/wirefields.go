@@ -45,8 +45,7 @@ func wireField(typ reflect.Type, name string) (number protowire.Number, field re
 	if typ.Kind() != reflect.Struct {
 		return 0, nil, false
 	}
-	for i := range typ.NumField() {
-		f := typ.Field(i)
+	for f := range typ.Fields() {
 		if own, _, _ := strings.Cut(f.Tag.Get("json"), ","); own != name {
 			continue
 		}

@@ -68,7 +68,7 @@ func newOldCluster() *oldCluster {
 }
 
 func (c *oldCluster) with(host string, user *pair) *rest.Config {
-	return &rest.Config{Host: host, TLSClientConfig: rest.TLSClientConfig{CAData: c.root.chain, CertData: user.chain, KeyData: user.keyPEM()}}
+	return &rest.Config{Host: host, CAData: c.root.chain, CertData: user.chain, KeyData: user.keyPEM()}
 }
 
 func (c *oldCluster) kubeconfig(host, name string, groups ...string) *rest.Config {
@@ -84,7 +84,7 @@ func (c *oldCluster) withToken(host string) *rest.Config {
 		"iss": issuer, "aud": []string{issuer, "k3s"}, "sub": "system:serviceaccount:a:robot", "exp": time.Now().Add(time.Hour).Unix(),
 		"kubernetes.io": map[string]any{"namespace": "a", "serviceaccount": map[string]any{"name": "robot", "uid": "ServiceAccount/robot"}},
 	}).Serialize())
-	return &rest.Config{Host: host, BearerToken: token, TLSClientConfig: rest.TLSClientConfig{CAData: c.server.chain}}
+	return &rest.Config{Host: host, BearerToken: token, CAData: c.server.chain}
 }
 
 func checkCredentials(t *testing.T, old *oldCluster, host, dataDir string) {

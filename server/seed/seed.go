@@ -107,7 +107,7 @@ func openIdentities(dir string, h pki.Heritage) (p *pki.PKI, notes []objects.Not
 	}
 	lost, err := p.Inherit(h)
 	for _, why := range lost {
-		notes = append(notes, objects.Note{Ref: objects.Ref{Resource: "credentials"}, Text: why.Error()})
+		notes = append(notes, objects.Note{Resource: "credentials", Text: why.Error()})
 	}
 	return p, notes, err
 }

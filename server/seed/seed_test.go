@@ -155,7 +155,7 @@ func checkObjects(t *testing.T, plan *objects.Plan, admin *rest.Config) {
 			t.Errorf("%s will be collected", o.Ref)
 		}
 	}
-	second := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "second"}, Spec: corev1.ServiceSpec{ClusterIP: "10.43.7.7", Ports: []corev1.ServicePort{{Port: 80}}}}
+	second := &corev1.Service{Name: "second", Spec: corev1.ServiceSpec{ClusterIP: "10.43.7.7", Ports: []corev1.ServicePort{{Port: 80}}}}
 	if _, err := client.CoreV1().Services("a").Create(ctx, second, metav1.CreateOptions{}); !apierrors.IsInvalid(err) {
 		t.Errorf("a second Service with the address: %v", err)
 	}

@@ -43,7 +43,7 @@ func TestWayBack(t *testing.T) {
 	const restore, failover = "skiff volume restore shop/data", "skiff volume failover shop/data"
 	saved := time.Unix(1e9, 0)
 	standby := func(node string, lead time.Duration) volumedata.Standby {
-		return volumedata.Standby{Place: volumedata.Place{Node: node}, Time: saved.Add(lead)}
+		return volumedata.Standby{Node: node, Time: saved.Add(lead)}
 	}
 	silent := answer{node: box, err: errors.New("off")}
 	for name, tc := range map[string]struct {

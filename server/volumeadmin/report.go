@@ -195,7 +195,7 @@ func compare(answers []answer, o objects) *Report {
 		if !volumeapi.IsLocal(pv) || o.before[name] == nil || volumeapi.IsReclaimed(pv) {
 			continue
 		}
-		v := Volume{Volume: volumeapi.Volume{Name: name, Path: volumeapi.PathOf(pv)}, Node: volumeapi.HostnameOf(pv), State: Unknown}
+		v := Volume{Name: name, Path: volumeapi.PathOf(pv), Node: volumeapi.HostnameOf(pv), State: Unknown}
 		if a := hosts[v.Node]; a != nil {
 			if v.Node = a.node.Name; a.err == nil && !a.Incomplete {
 				v.State = Missing

@@ -151,7 +151,7 @@ func (p *planner) createVolume(ctx context.Context, v *subject) (Ticket, error) 
 	if waiting, err := p.ensureNamespace(ctx, v.name.Namespace); waiting != "" || err != nil {
 		return Ticket{}, cmp.Or(err, refuse("wait for %s", waiting))
 	}
-	claim := cmp.Or(v.claim, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: v.name.Namespace, Name: v.name.Name}, Spec: corev1.PersistentVolumeClaimSpec{
+	claim := cmp.Or(v.claim, &corev1.PersistentVolumeClaim{Namespace: v.name.Namespace, Name: v.name.Name, Spec: corev1.PersistentVolumeClaimSpec{
 		AccessModes: []corev1.PersistentVolumeAccessMode{t.From.AccessMode}, StorageClassName: &t.From.Class,
 		Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *resource.NewQuantity(t.From.Capacity, resource.BinarySI)}},
 	}})
@@ -172,7 +172,7 @@ func (p *planner) createVolume(ctx context.Context, v *subject) (Ticket, error) 
 		claim, err = api.Update(ctx, claim, metav1.UpdateOptions{})
 	}
 	if err != nil {
-		return Ticket{}, cmp.Or(err, p.Nodes.Delete(ctx, t.To.Node, volumeapi.Deletion{Target: volumeapi.Target{Path: created.Path}, OnlyEmpty: true}))
+		return Ticket{}, cmp.Or(err, p.Nodes.Delete(ctx, t.To.Node, volumeapi.Deletion{Path: created.Path, OnlyEmpty: true}))
 	}
 	pv := volumeapi.NewVolume(name, claim, p.node(t.To.Node), created.Path)
 	if t.From.Retained {

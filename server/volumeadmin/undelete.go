@@ -195,7 +195,7 @@ func (s *Server) goesToTrash(ctx context.Context, pv *corev1.PersistentVolume) (
 func (s *Server) ensureNamespace(ctx context.Context, name string) (waiting string, err error) {
 	ns, err := s.Client.CoreV1().Namespaces().Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		_, err = s.Client.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
+		_, err = s.Client.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{Name: name}, metav1.CreateOptions{})
 		return "", ignoreRace(err)
 	}
 	if err == nil && ns.DeletionTimestamp != nil {
@@ -214,7 +214,7 @@ func newClaim(name types.NamespacedName, v *found, last *corev1.PersistentVolume
 	}}
 	if last != nil {
 		c.Spec = last.Spec
-		c.Spec.StorageClassName = ptr.To(volume.GetPersistentVolumeClaimClass(last)) // it may be in an annotation
+		c.Spec.StorageClassName = new(volume.GetPersistentVolumeClaimClass(last)) // it may be in an annotation
 	}
 	// Helm and others know their objects by these.
 	if last != nil && last.Namespace == name.Namespace && last.Name == name.Name {

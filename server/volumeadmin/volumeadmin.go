@@ -177,7 +177,7 @@ func (s *Server) delete(ctx context.Context, v *found, _ Order) (any, error) {
 	if v.object != nil {
 		return nil, refuse("volume %s is not orphaned: delete its PVC instead or, if it has none, its PersistentVolume first", v.Name)
 	}
-	return nil, s.Nodes.Delete(ctx, v.node.Name, volumeapi.Deletion{Target: volumeapi.Target{Path: v.Path}})
+	return nil, s.Nodes.Delete(ctx, v.node.Name, volumeapi.Deletion{Path: v.Path})
 }
 
 func (s *Server) purge(ctx context.Context, v *found, _ Order) (any, error) {

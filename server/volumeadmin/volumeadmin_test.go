@@ -26,14 +26,14 @@ import (
 )
 
 var (
-	box     = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "box", Labels: map[string]string{corev1.LabelHostname: "box"}}}
-	other   = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "other"}}
+	box     = &corev1.Node{Name: "box", Labels: map[string]string{corev1.LabelHostname: "box"}}
+	other   = &corev1.Node{Name: "other"}
 	live    = volumeapi.Volume{Name: "pv", Namespace: "shop", Claim: "data", Path: "/volumes/pv"}
 	trashed = volumeapi.Volume{Name: "pv", Namespace: "shop", Claim: "data", Path: "/volumes/trash/pv", Deleted: time.Unix(1e9, 0)}
 )
 
 func claim(name, volume string) *corev1.PersistentVolumeClaim {
-	c := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name, UID: "1"}}
+	c := &corev1.PersistentVolumeClaim{Namespace: "shop", Name: name, UID: "1"}
 	c.Spec.VolumeName = volume
 	return c
 }
@@ -48,7 +48,7 @@ func TestCompare(t *testing.T) {
 	bound, released := newVolume("pv", box, corev1.VolumeBound), newVolume("pv", box, corev1.VolumeReleased)
 	reserved := newVolume("pv", box, corev1.VolumeAvailable)
 	reserved.Annotations[volumeapi.AnnotationChosen] = "true"
-	has := func(v ...volumeapi.Volume) answer { return answer{Inventory: volumeapi.Inventory{Volumes: v}} }
+	has := func(v ...volumeapi.Volume) answer { return answer{Volumes: v} }
 	for what, test := range map[string]struct {
 		node          answer
 		before, after *corev1.PersistentVolume
@@ -91,7 +91,7 @@ func TestCopies(t *testing.T) {
 	copied := live
 	copied.Path = "/ssd/pv"
 	o := objects{after: map[string]*corev1.PersistentVolume{"pv": newVolume("pv", box, corev1.VolumeBound)}}
-	r := compare([]answer{{node: box, Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{copied, live}}}}, o)
+	r := compare([]answer{{node: box, Volumes: []volumeapi.Volume{copied, live}}}, o)
 	if len(r.Volumes) != 1 || r.Volumes[0].Path != live.Path || len(r.Problems) != 1 || r.Problems[0].What != "node box: pods use /volumes/pv, not its copy /ssd/pv" {
 		t.Errorf("%+v", r)
 	}
@@ -137,12 +137,12 @@ func TestDisplacedAmongSeveral(t *testing.T) {
 		if o.setClaims([]corev1.PersistentVolumeClaim{*claim("data", "new")}); last.Deleted.IsZero() {
 			o.after["pv"] = newVolume("pv", box, corev1.VolumeReleased)
 		}
-		got := compare([]answer{{node: box, Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{leftover, last}}}}, o).Problems
+		got := compare([]answer{{node: box, Volumes: []volumeapi.Volume{leftover, last}}}, o).Problems
 		if len(got) != 1 || !strings.Contains(got[0].Do, "skiff volume undelete pv --replace") || !strings.Contains(got[0].Do, "skiff volume list --deleted") {
 			t.Errorf("%s: got %v, want the last volume, and a hint at the other", last.Path, got)
 		}
 		o.after["new"] = newVolume("new", other, corev1.VolumeBound)
-		got = compare([]answer{{node: box, Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{leftover, last}}}}, o).Problems
+		got = compare([]answer{{node: box, Volumes: []volumeapi.Volume{leftover, last}}}, o).Problems
 		if len(got) != 1 || !strings.Contains(got[0].Do, "skiff volume undelete shop/data --replace") {
 			t.Errorf("%s: got %v, which must not vouch for a volume on another node", last.Path, got)
 		}
@@ -179,7 +179,7 @@ type fakeNode struct {
 func (n *fakeNode) Request(_ context.Context, _, method, path string, request []byte) (*http.Response, error) {
 	var response any = n.Inventory
 	if method == http.MethodPost {
-		response = volumeapi.Restored{Target: volumeapi.Target{Path: live.Path}, Record: n.Record}
+		response = volumeapi.Restored{Path: live.Path, Record: n.Record}
 	}
 	if method == http.MethodPost && !bytes.Contains(request, []byte("dryRun")) {
 		n.changes = append(n.changes, path)
@@ -221,7 +221,7 @@ func TestRefusals(t *testing.T) {
 		"replace a CSI volume":      {order: "undelete", more: `,"replace":true`, stored: trashed, objects: []runtime.Object{claim("data", "new"), ofCSI}, want: "erased for good"},
 		"replace where no trash is": {order: "undelete", more: `,"replace":true`, stored: live, noTrash: true, objects: []runtime.Object{claim("data", "new"), newVolume("new", box, corev1.VolumeBound)}, want: "erased for good"},
 	} {
-		n := &fakeNode{Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{test.stored}, NoTrash: test.noTrash}}
+		n := &fakeNode{Volumes: []volumeapi.Volume{test.stored}, NoTrash: test.noTrash}
 		client := fake.NewClientset(append(test.objects, box)...)
 		if code, body := post(n, client, test.order, test.more); code < 400 || !strings.Contains(body, test.want) {
 			t.Errorf("%s: %d %s", what, code, body)
@@ -240,8 +240,8 @@ func TestRefusals(t *testing.T) {
 // TestRefusedClaim checks that the present claim stays, and the volume in the trash, if the new claim would be refused.
 func TestRefusedClaim(t *testing.T) {
 	for _, refusal := range []string{"exceeded quota", "denied by a policy"} {
-		n := &fakeNode{Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{trashed}}}
-		client := fake.NewClientset(box, claim("data", ""), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shop"}})
+		n := &fakeNode{Volumes: []volumeapi.Volume{trashed}}
+		client := fake.NewClientset(box, claim("data", ""), &corev1.Namespace{Name: "shop"})
 		client.PrependReactor("create", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, apierrors.NewForbidden(corev1.Resource("persistentvolumeclaims"), "data", errors.New(refusal))
 		})
@@ -258,7 +258,7 @@ func TestHostileRecord(t *testing.T) {
 	pv, last := newVolume("secrets", other, corev1.VolumeBound), claim("data", "secrets")
 	pv.Spec.PersistentVolumeSource = corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{NodeStageSecretRef: &corev1.SecretReference{Name: "root"}}}
 	last.Namespace, last.Finalizers, last.OwnerReferences = "kube-system", []string{"x"}, []metav1.OwnerReference{{UID: "gone"}}
-	n := &fakeNode{Inventory: volumeapi.Inventory{Volumes: []volumeapi.Volume{trashed}}, Record: volumeapi.Record{Claim: last, Volume: pv}}
+	n := &fakeNode{Volumes: []volumeapi.Volume{trashed}, Claim: last, Volume: pv}
 	client := fake.NewClientset(box)
 	if code, body := post(n, client, "undelete", `,"as":"shop/data"`); code != http.StatusOK {
 		t.Fatal(code, body)

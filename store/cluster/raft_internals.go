@@ -155,8 +155,8 @@ func (p *closingPipeline) Close() error {
 // replication.go, appendEntries in raft.go).
 func heartbeatRequest(term uint64, leader raft.ServerID, address []byte) *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: address},
-		Term:      term, Leader: address,
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: address,
+		Term: term, Leader: address,
 	}
 }
 

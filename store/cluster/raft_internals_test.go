@@ -316,7 +316,7 @@ func TestPipelineAfterFailure(t *testing.T) {
 				for n := 0; ; n++ {
 					select {
 					case request := <-network.Consumer():
-						request.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ID: []byte("self")}, Success: n < 3}, nil)
+						request.Respond(&raft.AppendEntriesResponse{ID: []byte("self"), Success: n < 3}, nil)
 					case <-t.Context().Done():
 						return
 					}
@@ -358,7 +358,7 @@ func TestPipelineToAnotherServer(t *testing.T) {
 			t.Fatal(err)
 		}
 		request := <-network.Consumer()
-		request.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ID: []byte("c")}, Success: true}, nil)
+		request.Respond(&raft.AppendEntriesResponse{ID: []byte("c"), Success: true}, nil)
 		if (<-p.Consumer()).Response().Success {
 			t.Error("the answer of c counts for b")
 		}

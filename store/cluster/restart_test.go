@@ -315,7 +315,7 @@ func TestRestartAlone(t *testing.T) {
 			c.closeAll()
 			cfg = c.config("b")
 			cfg.Dir, cfg.BootID = left, tc.boot
-			res, err := c.start(cfg).List(t.Context(), "pods/", store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}})
+			res, err := c.start(cfg).List(t.Context(), "pods/", store.ListOptions{Stale: true})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -30,7 +30,7 @@ import (
 func config(t *testing.T, address, name string) Config {
 	dir := t.TempDir()
 	return Config{
-		Options: Options{Endpoints: []string{"http://" + address}}, Prefix: "/" + t.Name() + "#/", Dir: dir, Seed: cluster.SeedFile(dir),
+		Endpoints: []string{"http://" + address}, Prefix: "/" + t.Name() + "#/", Dir: dir, Seed: cluster.SeedFile(dir),
 		Name: name, Address: func() string { return name + ":6443" }, Logger: slog.New(slog.DiscardHandler),
 	}
 }

@@ -153,11 +153,11 @@ func newHistory(revision int64, limits Limits) *history {
 
 // resourceOf returns the first path segment of key, and whether a slash ends it.
 func resourceOf(key string) (string, bool) {
-	i := strings.IndexByte(key, '/')
-	if i < 0 {
+	before, _, ok := strings.Cut(key, "/")
+	if !ok {
 		return key, false
 	}
-	return key[:i], true
+	return before, true
 }
 
 func size(e *store.Event) int {

@@ -70,7 +70,7 @@ func TestQuietResources(t *testing.T) {
 			put(t, s, "pods/x")
 		}
 		_, watchErr := s.Watch("r0/", start)
-		_, listErr := s.List(t.Context(), "r0/", store.ListOptions{ReadOptions: store.ReadOptions{Revision: start}})
+		_, listErr := s.List(t.Context(), "r0/", store.ListOptions{Revision: start})
 		if (watchErr == nil) != kept || (listErr == nil) != kept {
 			t.Errorf("with %d quiet resources: watch: %v, list: %v", resources, watchErr, listErr)
 		}

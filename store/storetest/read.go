@@ -141,7 +141,7 @@ func testListKept(t *testing.T, s store.Store) {
 	res = list(t, s, "pods/", store.ListOptions{Filter: even, Limit: 2})
 	wantEqual(t, "first keys", keys(res.Items), []string{"pods/a/000", "pods/a/002"})
 	wantEqual(t, "more", res.More, true)
-	res = list(t, s, "pods/", store.ListOptions{Filter: even, From: "pods/a/003", ReadOptions: store.ReadOptions{Revision: at}})
+	res = list(t, s, "pods/", store.ListOptions{Filter: even, From: "pods/a/003", Revision: at})
 	wantEqual(t, "keys before the changes", keys(res.Items), []string{"pods/a/004", "pods/a/006", "pods/a/008"})
 	wantEqual(t, "more", res.More, false)
 }
@@ -173,8 +173,8 @@ func testListField(t *testing.T, s store.Store) {
 		txn(t, s, ops...)
 		prefix, want := []string{"pods/", "pods/0/", "pods/1/"}[round%3], node()
 		for _, revision := range []int64{0, revisions[rnd.IntN(len(revisions))]} {
-			opts := store.ListOptions{Filter: func(_ string, value []byte, _ int64) bool { return string(value) == want }}
-			opts.Revision = revision
+			opts := store.ListOptions{Filter: func(_ string, value []byte, _ int64) bool { return string(value) == want },
+				Revision: revision}
 			scanned := list(t, s, prefix, opts).Items
 			opts.Field = &store.Field{Name: "node", Value: want, Read: func(_ string, value []byte) (string, bool) { return string(value), true }}
 			wantEqual(t, "items", showItems(list(t, s, prefix, opts).Items), showItems(scanned))
@@ -202,12 +202,12 @@ func testListAtRevision(t *testing.T, s store.Store) {
 	want := showItems(list(t, s, "pods/", store.ListOptions{}).Items)
 	txn(t, s, put("pods/a/b", "2", 0), put("pods/a/c", "2", revs[1]), del("pods/a/e", revs[2]), put("nodes/n", "1", 0))
 	txn(t, s, del("pods/a/a", revs[0]), del("pods/a/b", store.AnyRevision), put("pods/a/f", "2", 0))
-	res := list(t, s, "pods/", store.ListOptions{ReadOptions: store.ReadOptions{Revision: at}})
+	res := list(t, s, "pods/", store.ListOptions{Revision: at})
 	wantEqual(t, "items", showItems(res.Items), want)
 	wantEqual(t, "revision", res.Revision, at)
-	res = list(t, s, "pods/", store.ListOptions{From: "pods/a/b", ReadOptions: store.ReadOptions{Revision: at}})
+	res = list(t, s, "pods/", store.ListOptions{From: "pods/a/b", Revision: at})
 	wantEqual(t, "items from b", showItems(res.Items), want[1:])
-	_, err := s.List(t.Context(), "pods/", store.ListOptions{ReadOptions: store.ReadOptions{Revision: s.Revision() + 1}})
+	_, err := s.List(t.Context(), "pods/", store.ListOptions{Revision: s.Revision() + 1})
 	wantErr(t, "List in the future", err, store.ErrFutureRevision)
 }
 
@@ -244,7 +244,7 @@ func testCompact(t *testing.T, s store.Store) {
 	wantEqual(t, "value at the compacted revision", string(item.Value), "2")
 	_, _, err := s.Get(t.Context(), "pods/a/x", store.ReadOptions{Revision: one})
 	wantErr(t, "Get", err, store.ErrCompacted)
-	_, err = s.List(t.Context(), "pods/", store.ListOptions{ReadOptions: store.ReadOptions{Revision: one}})
+	_, err = s.List(t.Context(), "pods/", store.ListOptions{Revision: one})
 	wantErr(t, "List", err, store.ErrCompacted)
 	_, err = s.Watch("pods/", one)
 	wantErr(t, "Watch", err, store.ErrCompacted)

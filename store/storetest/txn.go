@@ -122,8 +122,7 @@ func testVolatile(t *testing.T, s store.Store) {
 	item, _ := get(t, s, "leases/a", store.ReadOptions{})
 	wantEqual(t, "item", showItems([]store.Item{item}), []string{fmt.Sprintf("leases/a=3@%d", last)})
 	_, err := s.Txn(t.Context(), lease("4", rev))
-	var conflict *store.ConflictError
-	if !errors.As(err, &conflict) {
+	if _, ok := errors.AsType[*store.ConflictError](err); !ok {
 		t.Errorf("got error %v, want a conflict", err)
 	}
 }
@@ -169,8 +168,7 @@ func increment(ctx context.Context, s store.Store) error {
 		}
 		n := int(item.Value[0])<<8 | int(item.Value[1]) + 1
 		_, err = s.Txn(ctx, store.Op{Key: item.Key, Value: []byte{byte(n >> 8), byte(n)}, Expect: item.Revision})
-		var conflict *store.ConflictError
-		if !errors.As(err, &conflict) {
+		if _, ok := errors.AsType[*store.ConflictError](err); !ok {
 			return err
 		}
 	}

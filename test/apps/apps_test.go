@@ -73,7 +73,7 @@ func scripts(t *testing.T) []string {
 		selected = "*"
 	}
 	var files []string
-	for _, name := range strings.Fields(selected) {
+	for name := range strings.FieldsSeq(selected) {
 		found, err := filepath.Glob(filepath.Join("testdata", name+".txtar"))
 		if err != nil || len(found) == 0 {
 			t.Fatalf("there is no application %q in testdata: %v", name, err)
@@ -171,7 +171,7 @@ func (b *box) restores(ts *testscript.TestScript, args []string) {
 func (b *box) await(ts *testscript.TestScript, args []string) {
 	script.Until(ts, patience, args[0], args[1:]...)
 	b.kubectl(ts, []string{"get", "deployments,statefulsets,daemonsets", "-o", "name"})
-	for _, workload := range strings.Fields(ts.ReadFile("stdout")) {
+	for workload := range strings.FieldsSeq(ts.ReadFile("stdout")) {
 		b.kubectl(ts, []string{"rollout", "status", workload, "--timeout=4m"})
 	}
 	script.Until(ts, patience, args[0], args[1:]...) // leaves its output to the script

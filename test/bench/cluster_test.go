@@ -86,7 +86,7 @@ var (
 func pod(name string, command []string) *corev1.Pod {
 	grace := int64(1)
 	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"app": "bench"}},
+		Name: name, Labels: map[string]string{"app": "bench"},
 		Spec: corev1.PodSpec{
 			TerminationGracePeriodSeconds: &grace,
 			Containers:                    []corev1.Container{{Name: "main", Image: imageName, Command: command}},

@@ -45,8 +45,8 @@ func (c *cluster) startService(name string) time.Duration {
 	c.b.Helper()
 	begin := time.Now()
 	service, err := c.client.CoreV1().Services(namespace).Create(c.b.Context(), &corev1.Service{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
-		Spec:       corev1.ServiceSpec{Selector: pod("", nil).Labels, Ports: []corev1.ServicePort{{Port: 80}}},
+		Name: name,
+		Spec: corev1.ServiceSpec{Selector: pod("", nil).Labels, Ports: []corev1.ServicePort{{Port: 80}}},
 	}, metav1.CreateOptions{})
 	if err != nil {
 		c.b.Fatal(err)

@@ -105,7 +105,7 @@ func (c *cluster) startDeployment(name string, replicas int32) time.Duration {
 	c.b.Helper()
 	template := pod("", obedient)
 	want := &appsv1.Deployment{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: appsv1.DeploymentSpec{
 			Replicas: &replicas, Selector: &metav1.LabelSelector{MatchLabels: template.Labels},
 			Template: corev1.PodTemplateSpec{ObjectMeta: template.ObjectMeta, Spec: template.Spec},

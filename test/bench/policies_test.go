@@ -158,7 +158,7 @@ func BenchmarkPoliciesInForce(b *testing.B) {
 func (c *cluster) allow(name string, from netip.Prefix, port uint16) {
 	number, udp := intstr.FromInt(int(port)), corev1.ProtocolUDP
 	_, err := c.client.NetworkingV1().NetworkPolicies(namespace).Create(c.b.Context(), &networkingv1.NetworkPolicy{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: networkingv1.NetworkPolicySpec{Ingress: []networkingv1.NetworkPolicyIngressRule{{
 			From:  []networkingv1.NetworkPolicyPeer{{IPBlock: &networkingv1.IPBlock{CIDR: from.String()}}},
 			Ports: []networkingv1.NetworkPolicyPort{{Protocol: &udp, Port: &number}},

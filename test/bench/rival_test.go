@@ -128,8 +128,8 @@ func newKubeProxy(b *testing.B, server, h *host.Host, client kubernetes.Interfac
 func makeNode(b *testing.B, client kubernetes.Interface, h *host.Host) {
 	b.Helper()
 	node := &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: h.NodeName},
-		Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: h.Addr.String()}}},
+		Name:   h.NodeName,
+		Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: h.Addr.String()}}},
 	}
 	nodes := client.CoreV1().Nodes()
 	_, err := nodes.Create(b.Context(), node, metav1.CreateOptions{})

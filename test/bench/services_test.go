@@ -99,8 +99,8 @@ func name(service int) string { return fmt.Sprintf("svc-%05d", service) }
 
 func (s *services) create(ctx context.Context, i int) error {
 	_, err := s.client.CoreV1().Services(namespace).Create(ctx, &corev1.Service{
-		ObjectMeta: metav1.ObjectMeta{Name: name(i)},
-		Spec:       corev1.ServiceSpec{ClusterIP: s.address(i).Addr().String(), Ports: []corev1.ServicePort{{Port: servicePort}}},
+		Name: name(i),
+		Spec: corev1.ServiceSpec{ClusterIP: s.address(i).Addr().String(), Ports: []corev1.ServicePort{{Port: servicePort}}},
 	}, metav1.CreateOptions{})
 	if err != nil {
 		return err
@@ -113,7 +113,7 @@ func (s *services) create(ctx context.Context, i int) error {
 func (s *services) slice(i int) *discoveryv1.EndpointSlice {
 	port, yes := int32(traffic.Port), true
 	slice := &discoveryv1.EndpointSlice{
-		ObjectMeta:  metav1.ObjectMeta{Name: name(i), Labels: map[string]string{discoveryv1.LabelServiceName: name(i)}},
+		Name: name(i), Labels: map[string]string{discoveryv1.LabelServiceName: name(i)},
 		AddressType: discoveryv1.AddressTypeIPv4,
 		Ports:       []discoveryv1.EndpointPort{{Port: &port}},
 	}

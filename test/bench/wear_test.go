@@ -104,7 +104,7 @@ func startCards(b *testing.B, n int) (servers []*host.Host) {
 func (c *cluster) fillJournals() {
 	const size, journals = 64 << 10, 10 // the log has up to five, and three spare ones
 	maps := c.client.CoreV1().ConfigMaps(namespace)
-	filler := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "filler"}, BinaryData: map[string][]byte{"data": make([]byte, size)}}
+	filler := &corev1.ConfigMap{Name: "filler", BinaryData: map[string][]byte{"data": make([]byte, size)}}
 	for range journals * raftlog.DefaultJournalSize / size {
 		rand.Read(filler.BinaryData["data"])
 		_, err := maps.Create(c.b.Context(), filler, metav1.CreateOptions{})
@@ -132,7 +132,7 @@ func (c *cluster) startApplications(n int, probed bool) {
 		p := pod(fmt.Sprint("app-", i), obedient)
 		if probed {
 			p.Spec.Containers[0].LivenessProbe = &corev1.Probe{
-				ProbeHandler: corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: []string{"busybox", "true"}}}, TimeoutSeconds: 10,
+				Exec: &corev1.ExecAction{Command: []string{"busybox", "true"}}, TimeoutSeconds: 10,
 			}
 		}
 		c.startPod(p)
@@ -143,7 +143,7 @@ func (c *cluster) startCronJob() {
 	spec := pod("", []string{"busybox", "date"}).Spec
 	spec.RestartPolicy = corev1.RestartPolicyNever
 	_, err := c.client.BatchV1().CronJobs(namespace).Create(c.b.Context(), &batchv1.CronJob{
-		ObjectMeta: metav1.ObjectMeta{Name: "minutely"},
+		Name: "minutely",
 		Spec: batchv1.CronJobSpec{
 			Schedule: "* * * * *", JobTemplate: batchv1.JobTemplateSpec{Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: spec}}},
 		},

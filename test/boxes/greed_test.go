@@ -39,7 +39,7 @@ func TestGreed(t *testing.T) {
 				{"memory", takesMemory, isEvicted},
 				{"memory-at-once", "tail /dev/zero", func(s corev1.PodStatus) bool { return s.Phase == corev1.PodFailed }},
 			} {
-				b.endure(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: pod.name}, Spec: shellPod(pod.script)}, pod.end)
+				b.endure(&corev1.Pod{Name: pod.name, Spec: shellPod(pod.script)}, pod.end)
 			}
 		})
 	}

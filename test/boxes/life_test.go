@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/test/boxes/machine"
 	"skiff/test/install/testrelease"
@@ -118,5 +117,5 @@ func TestWithoutMemoryCgroup(t *testing.T) {
 	b.Run("{ skiff status || true; } | grep cgroup_enable=memory")
 	limited := shellPod(takesMemory)
 	limited.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("10Mi")}
-	b.endure(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "limited"}, Spec: limited}, isEvicted)
+	b.endure(&corev1.Pod{Name: "limited", Spec: limited}, isEvicted)
 }

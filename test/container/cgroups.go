@@ -110,8 +110,8 @@ func removeCgroup(dir string) error {
 			return nil
 		})
 		err = nil
-		for i := len(dirs) - 1; i >= 0; i-- {
-			if e := os.Remove(dirs[i]); e != nil && !errors.Is(e, fs.ErrNotExist) {
+		for _, dir := range slices.Backward(dirs) {
+			if e := os.Remove(dir); e != nil && !errors.Is(e, fs.ErrNotExist) {
 				err = e
 			}
 		}

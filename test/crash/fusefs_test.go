@@ -110,7 +110,7 @@ func (d *disk) mount(t *testing.T) (path string, unmount func()) {
 	long := time.Hour
 	server, err := fs.Mount(path, &dirNode{disk: d, dir: d.root}, &fs.Options{
 		EntryTimeout: &long, AttrTimeout: &long,
-		MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "skiff-crash", MaxWrite: 1 << 20},
+		DirectMountStrict: true, FsName: "skiff-crash", MaxWrite: 1 << 20,
 	})
 	if err != nil {
 		t.Skipf("cannot mount a FUSE file system (needs root and /dev/fuse): %v", err)

@@ -102,8 +102,7 @@ func (c *cluster) run(stdin, program string, args ...string) (output string, err
 
 // exitCode returns the exit code of the program that failed with err, -1 if it was killed.
 func exitCode(err error) int {
-	var failed *exec.ExitError
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 		return failed.ExitCode()
 	}
 	return 0

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/kubectl/pkg/cmd"
 )
 
@@ -174,7 +173,7 @@ var endless = []string{"attach", "cp", "debug", "drain", "edit", "exec", "logs",
 func (c *cluster) kubectl(example command, run bool) error {
 	args := example.words[1:]
 	tree := cmd.NewDefaultKubectlCommandWithArgs(cmd.KubectlOptions{
-		Arguments: example.words, IOStreams: genericiooptions.IOStreams{In: strings.NewReader(""), Out: io.Discard, ErrOut: io.Discard},
+		Arguments: example.words, In: strings.NewReader(""), Out: io.Discard, ErrOut: io.Discard,
 	})
 	found, rest, err := tree.Find(args)
 	if err != nil {

@@ -52,7 +52,7 @@ func (c *cluster) execute(t *testing.T, b block) error {
 
 // parses returns an error if text is not valid YAML.
 func parses(text string) error {
-	for _, doc := range strings.Split(text, "\n---\n") {
+	for doc := range strings.SplitSeq(text, "\n---\n") {
 		var v any
 		if err := yaml.UnmarshalStrict([]byte(doc), &v); err != nil {
 			return err

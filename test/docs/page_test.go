@@ -106,7 +106,7 @@ func pages(t *testing.T) []*page {
 		t.Fatalf("git ls-files: %v", err)
 	}
 	var all []*page
-	for _, path := range strings.Fields(string(out)) {
+	for path := range strings.FieldsSeq(string(out)) {
 		b, err := os.ReadFile(filepath.Join(root, path))
 		if os.IsNotExist(err) {
 			continue // deleted, but not committed yet

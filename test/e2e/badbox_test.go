@@ -111,7 +111,7 @@ func (b *badBox) agentNetworks(t *testing.T) {
 func (b *badBox) attach(t *testing.T, h *host.Host, address string) {
 	t.Helper()
 	err := h.Inside(func() error {
-		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "office"}}); err != nil {
+		if err := netlink.LinkAdd(&netlink.Bridge{Name: "office"}); err != nil {
 			return err
 		}
 		link, err := netlink.LinkByName("office")
@@ -132,7 +132,7 @@ func (b *badBox) attach(t *testing.T, h *host.Host, address string) {
 func (b *badBox) detach(t *testing.T, h *host.Host) {
 	t.Helper()
 	err := h.Inside(func() error {
-		return netlink.LinkDel(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "office"}})
+		return netlink.LinkDel(&netlink.Bridge{Name: "office"})
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -115,8 +115,8 @@ func BenchmarkDashboard(b *testing.B) {
 		for i := range count {
 			group.Go(func() error {
 				_, err := pods.Create(b.Context(), &corev1.Pod{
-					ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("pod-", i)},
-					Spec:       corev1.PodSpec{SchedulerName: "none", Containers: []corev1.Container{{Name: "main", Image: host.BoxImage}}},
+					Name: fmt.Sprint("pod-", i),
+					Spec: corev1.PodSpec{SchedulerName: "none", Containers: []corev1.Container{{Name: "main", Image: host.BoxImage}}},
 				}, metav1.CreateOptions{})
 				return err
 			})

@@ -81,7 +81,7 @@ func newMember(t *testing.T, box, server *host.Host) *member {
 	file := func(name string) string { return filepath.Join(box.DataDir, "agent", name) }
 	client, err := kubernetes.NewForConfig(&rest.Config{
 		Host: server.URL(), Dial: box.Dial,
-		TLSClientConfig: rest.TLSClientConfig{CertFile: file("client.crt"), KeyFile: file("node.key"), CAFile: file("authority.crt")},
+		CertFile: file("client.crt"), KeyFile: file("node.key"), CAFile: file("authority.crt"),
 	})
 	if err != nil {
 		t.Fatal(err)

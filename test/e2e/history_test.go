@@ -217,7 +217,7 @@ func (h *history) one(ctx context.Context, client kubernetes.Interface, id int, 
 	switch {
 	case seen == nil:
 		return h.call(id, registerOp{name: name, write: true, value: value}, func() (string, error) {
-			made, err := maps.Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: map[string]string{"value": value}}, metav1.CreateOptions{})
+			made, err := maps.Create(ctx, &corev1.ConfigMap{Name: name, Data: map[string]string{"value": value}}, metav1.CreateOptions{})
 			h.acknowledge(made, err)
 			return "", err
 		})

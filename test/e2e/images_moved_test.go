@@ -40,7 +40,7 @@ func (r *imageRegistry) pushLayered(t *testing.T, repository, mark string) (laye
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := ocispec.Image{Platform: ocispec.Platform{OS: "linux", Architecture: runtime.GOARCH}, RootFS: ocispec.RootFS{Type: "layers"}}
+	config := ocispec.Image{OS: "linux", Architecture: runtime.GOARCH, RootFS: ocispec.RootFS{Type: "layers"}}
 	config.Config.Cmd = []string{"/busybox", "sh", "-c", "[ ! -e /gone ] && /busybox cat /mark"}
 	for _, files := range [][]string{{"busybox", string(busybox), "gone", repository}, {".wh.gone", "", "mark", mark}} {
 		var layer bytes.Buffer

@@ -65,7 +65,7 @@ func newSharingCluster(t *testing.T) *sharingCluster {
 func (c *sharingCluster) run(t *testing.T, node, image string, policy corev1.PullPolicy, secrets ...string) string {
 	t.Helper()
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: node + "-"},
+		GenerateName: node + "-",
 		Spec: corev1.PodSpec{
 			NodeName: node, RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{Name: "main", Image: image, ImagePullPolicy: policy}},
 		},

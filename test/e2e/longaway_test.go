@@ -21,7 +21,7 @@ func TestLongAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	maps := client.CoreV1().ConfigMaps(metav1.NamespaceDefault)
-	m, err := maps.Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "x"}}, metav1.CreateOptions{})
+	m, err := maps.Create(t.Context(), &corev1.ConfigMap{Name: "x"}, metav1.CreateOptions{})
 	change := func(times, size int) {
 		for i := 0; i < times && err == nil; i++ {
 			m.Data = map[string]string{"value": strings.Repeat(string(rune('a'+i%26)), size)}

@@ -41,8 +41,8 @@ func newSigner(t *testing.T, client kubernetes.Interface, name string) signer {
 	der, err := x509.CreateCertificate(rand.Reader, ca, ca, public, key)
 	if err == nil {
 		_, err = client.CertificatesV1().ClusterTrustBundles().Create(t.Context(), &certificatesv1.ClusterTrustBundle{
-			ObjectMeta: metav1.ObjectMeta{Name: "example.com:pods:" + name},
-			Spec:       certificatesv1.ClusterTrustBundleSpec{SignerName: "example.com/pods", TrustBundle: encodeCertificate(der)},
+			Name: "example.com:pods:" + name,
+			Spec: certificatesv1.ClusterTrustBundleSpec{SignerName: "example.com/pods", TrustBundle: encodeCertificate(der)},
 		}, metav1.CreateOptions{})
 	}
 	if err != nil {
@@ -137,7 +137,7 @@ func refuseRequests(t *testing.T, server *host.Host, genuine *certificatesv1.Pod
 	}
 	ctx, own, other := context.Background(), as("two").CertificatesV1().PodCertificateRequests("default"), as("box").CertificatesV1().PodCertificateRequests("default")
 	changed := func(change func(*spec)) *certificatesv1.PodCertificateRequest {
-		r := &certificatesv1.PodCertificateRequest{ObjectMeta: metav1.ObjectMeta{Name: "forged"}, Spec: genuine.Spec}
+		r := &certificatesv1.PodCertificateRequest{Name: "forged", Spec: genuine.Spec}
 		change(&r.Spec)
 		return r
 	}

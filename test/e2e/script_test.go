@@ -129,7 +129,7 @@ func (c *cluster) setup(e *testscript.Env) error {
 	name, _, _ := strings.Cut(filepath.Base(e.WorkDir), ".")
 	ns := strings.ReplaceAll(strings.TrimPrefix(name, "script-"), "_", "-")
 	ctx := context.Background()
-	_, err := c.client.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}, metav1.CreateOptions{})
+	_, err := c.client.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{Name: ns}, metav1.CreateOptions{})
 	if err != nil {
 		return err
 	}

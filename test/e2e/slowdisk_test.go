@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fs"
-	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"skiff/test/e2e/host"
 )
@@ -116,7 +115,7 @@ func mountSlow(t *testing.T, directory, path string) *slowDisk {
 		t.Fatal(err)
 	}
 	server, err := fs.Mount(path, &slowNode{root.(*fs.LoopbackNode), d}, &fs.Options{
-		MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "skiff-slow", MaxWrite: 1 << 20},
+		DirectMountStrict: true, FsName: "skiff-slow", MaxWrite: 1 << 20,
 	})
 	if err != nil {
 		t.Skipf("cannot mount a FUSE file system (needs /dev/fuse): %v", err)

@@ -158,7 +158,7 @@ const foreign = "foreign"
 // makeForeign creates what another program may have created in the namespace: a bridge with an
 // address, a route, a routing rule, and tables with rules and names like skiff's.
 func makeForeign() error {
-	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: foreign}}
+	bridge := &netlink.Bridge{Name: foreign}
 	if err := netlink.LinkAdd(bridge); err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func changeForeignTables(change func(*nftables.Conn, *nftables.Table)) error {
 }
 
 func removeForeign() error {
-	if err := netlink.LinkDel(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: foreign}}); err != nil {
+	if err := netlink.LinkDel(&netlink.Bridge{Name: foreign}); err != nil {
 		return err
 	}
 	if err := netlink.RuleDel(foreignRule()); err != nil {

@@ -111,7 +111,7 @@ func keepWriting(t *testing.T, servers []*host.Host) (stop func()) {
 	go func() {
 		defer close(done)
 		for n := 0; ctx.Err() == nil; n++ {
-			want := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "counter"}, Data: map[string]string{"n": fmt.Sprint(n)}}
+			want := &corev1.ConfigMap{Name: "counter", Data: map[string]string{"n": fmt.Sprint(n)}}
 			var got *corev1.ConfigMap
 			err := cmp.Or(try(func(c kubernetes.Interface) error {
 				_, err := c.CoreV1().ConfigMaps("default").Update(context.Background(), want, metav1.UpdateOptions{})

@@ -103,7 +103,7 @@ func scripts(t *testing.T) []string {
 		selected = "*"
 	}
 	var files []string
-	for _, name := range strings.Fields(selected) {
+	for name := range strings.FieldsSeq(selected) {
 		if name == "flannel" { // see TestFlannel
 			continue
 		}

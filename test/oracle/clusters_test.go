@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"sigs.k8s.io/yaml"
@@ -46,14 +45,14 @@ func (f features) cluster(t *testing.T, r *rand.Rand) scheduling {
 	s := scheduling{
 		Namespaces: []corev1.Namespace{namespace("default", nil), namespace("other", map[string]string{"team": "a"})},
 		Services: []corev1.Service{{
-			ObjectMeta: metav1.ObjectMeta{Name: "web", Namespace: "default"},
-			Spec:       corev1.ServiceSpec{Selector: map[string]string{"app": "web"}},
+			Name: "web", Namespace: "default",
+			Spec: corev1.ServiceSpec{Selector: map[string]string{"app": "web"}},
 		}},
 	}
 	for i := range 1 + r.IntN(12) {
 		name := fmt.Sprint("n", i)
 		s.Nodes = append(s.Nodes, some(t, r, f.Nodes, corev1.Node{
-			ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelHostname: name}},
+			Name: name, Labels: map[string]string{corev1.LabelHostname: name},
 			Status: corev1.NodeStatus{Allocatable: corev1.ResourceList{
 				corev1.ResourceCPU: resource.MustParse("4"), corev1.ResourceMemory: resource.MustParse("8Gi"), corev1.ResourcePods: resource.MustParse("110"),
 			}},
@@ -71,14 +70,14 @@ func (f features) cluster(t *testing.T, r *rand.Rand) scheduling {
 }
 
 func namespace(name string, labels map[string]string) corev1.Namespace {
-	return corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}
+	return corev1.Namespace{Name: name, Labels: labels}
 }
 
 // pod returns a pod with defaults, as the API server would store it.
 func (f features) pod(t *testing.T, r *rand.Rand, name string) corev1.Pod {
 	pod := some(t, r, f.Pods, corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default", UID: types.UID(name)},
-		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "c", Image: "example.com/app:1"}}},
+		Name: name, Namespace: "default", UID: types.UID(name),
+		Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "c", Image: "example.com/app:1"}}},
 	})
 	var obj registry.Object = &pod
 	podKind.Strategy.Default(obj)

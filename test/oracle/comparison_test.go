@@ -30,7 +30,7 @@ type comparison struct {
 // newComparison starts both servers. section is the test's key in intended.yaml.
 func newComparison(t *testing.T, section string) *comparison {
 	return &comparison{
-		oracle: oracle{upstream: server{RoundTripper: newUpstream(t)}, skiff: server{RoundTripper: newSkiff(t)}},
+		upstream: server{RoundTripper: newUpstream(t)}, skiff: server{RoundTripper: newSkiff(t)},
 		rounds: rounds(t), intended: readIntentions(t, section), seen: map[string]bool{}, codes: map[string]map[int]int{},
 	}
 }

@@ -108,7 +108,7 @@ func documents(t *testing.T, file string) (docs []string) {
 			text += "\n---\n" + m[1]
 		}
 	}
-	for _, doc := range strings.Split(text, "\n---\n") {
+	for doc := range strings.SplitSeq(text, "\n---\n") {
 		if hasKind.MatchString(doc) {
 			docs = append(docs, doc)
 		}

@@ -76,8 +76,8 @@ func (m *mutator) collect(v reflect.Value) {
 			m.collect(x)
 		}
 	case reflect.Struct:
-		for i := range v.NumField() {
-			m.collect(v.Field(i))
+		for _, field := range v.Fields() {
+			m.collect(field)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func (c *comparison) prepare(t *testing.T) {
 		t.Fatal(err)
 	}
 	known := kinds()
-	for _, doc := range strings.Split(string(b), "\n---\n") {
+	for doc := range strings.SplitSeq(string(b), "\n---\n") {
 		m := parse(t, known, "testdata/before.yaml", doc)
 		c.ask(t, request{method: http.MethodPost, path: m.path(m.meta().GetNamespace(), ""), body: fields(t, m.obj)})
 	}

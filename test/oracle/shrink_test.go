@@ -23,7 +23,7 @@ func shrinkValue(v any, set func(any), still func() bool) {
 	case map[string]any:
 		shrink(v, still)
 	case []any:
-		for i := len(v) - 1; i >= 0; i-- {
+		for i := range slices.Backward(v) {
 			less := slices.Delete(slices.Clone(v), i, i+1)
 			if set(less); still() {
 				v = less

@@ -234,8 +234,8 @@ func storeInClear(t *testing.T, h *host.Host) {
 	}
 	for _, name := range []string{"kept", "changed", "deleted"} {
 		secret := &corev1.Secret{
-			ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default", UID: "1", CreationTimestamp: metav1.Now()},
-			Type:       corev1.SecretTypeOpaque, Data: map[string][]byte{"a": []byte(treasure), "b": []byte("x" + treasure)},
+			Name: name, Namespace: "default", UID: "1", CreationTimestamp: metav1.Now(),
+			Type: corev1.SecretTypeOpaque, Data: map[string][]byte{"a": []byte(treasure), "b": []byte("x" + treasure)},
 		}
 		value, err := secret.Marshal()
 		if err != nil {

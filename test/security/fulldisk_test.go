@@ -108,7 +108,7 @@ func TestVolumeFillsDisk(t *testing.T) {
 	})
 	s.during("objects use up the reserve", func(t *testing.T) {
 		maps := kubernetes.NewForConfigOrDie(s.mallory).CoreV1().ConfigMaps("mallory")
-		large := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "large"}}
+		large := &corev1.ConfigMap{Name: "large"}
 		if _, err := maps.Create(t.Context(), large, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func TestVolumeFillsDisk(t *testing.T) {
 		}
 		var err error
 		for i := 0; err == nil && i < 1000; i++ {
-			_, err = maps.Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{GenerateName: "more-"}, Data: map[string]string{"value": strings.Repeat("x", 1000)}}, metav1.CreateOptions{})
+			_, err = maps.Create(t.Context(), &corev1.ConfigMap{GenerateName: "more-", Data: map[string]string{"value": strings.Repeat("x", 1000)}}, metav1.CreateOptions{})
 		}
 		if err == nil || !strings.Contains(err.Error(), "namespace mallory has used up its share") {
 			t.Errorf("adding objects: %v", err)

@@ -223,7 +223,7 @@ func requestServing(t *testing.T, clients kubernetes.Interface, m *join.NodeIden
 	}
 	requests := clients.CertificatesV1().CertificateSigningRequests()
 	csr, err := requests.Create(t.Context(), &certificatesv1.CertificateSigningRequest{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "csr-"},
+		GenerateName: "csr-",
 		Spec: certificatesv1.CertificateSigningRequestSpec{
 			Request:    pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}),
 			SignerName: certificatesv1.KubeletServingSignerName, Usages: []certificatesv1.KeyUsage{certificatesv1.UsageDigitalSignature, certificatesv1.UsageServerAuth},
@@ -396,7 +396,7 @@ func begin(t *testing.T, servers ...*host.Host) *load {
 		}
 		l.done.Go(func() error {
 			for n := 0; ctx.Err() == nil; n++ {
-				cm := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%s-%d", h.NodeName, n), Labels: map[string]string{"load": ""}}}
+				cm := &corev1.ConfigMap{Name: fmt.Sprintf("%s-%d", h.NodeName, n), Labels: map[string]string{"load": ""}}
 				if _, err := maps.Create(ctx, cm, metav1.CreateOptions{}); err != nil && ctx.Err() == nil {
 					return fmt.Errorf("write through %s: %w", h.NodeName, err)
 				}

@@ -73,7 +73,7 @@ func (m *multiplier) service(t *testing.T, name string, ports int, spec corev1.S
 		spec.Ports = append(spec.Ports, corev1.ServicePort{Name: fmt.Sprint("p", i), Port: int32(20000 + i)})
 	}
 	services := m.client.CoreV1().Services("mallory")
-	succeeds(t)(services.Create(t.Context(), &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}, metav1.CreateOptions{}))
+	succeeds(t)(services.Create(t.Context(), &corev1.Service{Name: name, Spec: spec}, metav1.CreateOptions{}))
 	t.Cleanup(func() { _ = services.Delete(context.Background(), name, metav1.DeleteOptions{}) })
 }
 
@@ -81,7 +81,7 @@ func (m *multiplier) service(t *testing.T, name string, ports int, spec corev1.S
 func (m *multiplier) slice(t *testing.T, service string, ports int) {
 	t.Helper()
 	slice := &discoveryv1.EndpointSlice{
-		ObjectMeta: metav1.ObjectMeta{Name: service, Labels: map[string]string{discoveryv1.LabelServiceName: service}}, AddressType: discoveryv1.AddressTypeIPv4,
+		Name: service, Labels: map[string]string{discoveryv1.LabelServiceName: service}, AddressType: discoveryv1.AddressTypeIPv4,
 	}
 	for i := range 1000 {
 		slice.Endpoints = append(slice.Endpoints, discoveryv1.Endpoint{Addresses: []string{fmt.Sprintf("198.18.%d.%d", 100+i/250, 1+i%250)}})
@@ -188,7 +188,7 @@ func (m *multiplier) certifiedNames(t *testing.T) {
 	}}
 	ingresses := m.client.NetworkingV1().Ingresses("mallory")
 	for i := range 400 {
-		succeeds(t)(ingresses.Create(t.Context(), &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("i", i)}, Spec: networkingv1.IngressSpec{
+		succeeds(t)(ingresses.Create(t.Context(), &networkingv1.Ingress{Name: fmt.Sprint("i", i), Spec: networkingv1.IngressSpec{
 			TLS:            []networkingv1.IngressTLS{{SecretName: "first"}, {SecretName: "second"}},
 			DefaultBackend: &networkingv1.IngressBackend{Service: &networkingv1.IngressServiceBackend{Name: "web", Port: networkingv1.ServiceBackendPort{Number: 80}}},
 		}}, metav1.CreateOptions{}))
@@ -283,7 +283,7 @@ func (m *multiplier) templates(t *testing.T) {
 		spec.Containers[0].Env = append(spec.Containers[0].Env, corev1.EnvVar{Name: fmt.Sprint("e", i)})
 	}
 	labels := map[string]string{"app": name}
-	succeeds(t)(sets.Create(t.Context(), &appsv1.ReplicaSet{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: appsv1.ReplicaSetSpec{
+	succeeds(t)(sets.Create(t.Context(), &appsv1.ReplicaSet{Name: name, Spec: appsv1.ReplicaSetSpec{
 		Replicas: new(int32(500)), Selector: &metav1.LabelSelector{MatchLabels: labels},
 		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: labels}, Spec: spec},
 	}}, metav1.CreateOptions{}))

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -113,12 +114,7 @@ func costs(t *testing.T, h *host.Host) {
 }
 
 func contains(list []int, n int) bool {
-	for _, other := range list {
-		if other == n {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(list, n)
 }
 
 func (t tenant) send(r hostile) (code int) {

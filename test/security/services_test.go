@@ -14,7 +14,6 @@ import (
 	"github.com/miekg/dns"
 	"github.com/vishvananda/netlink"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"skiff/internal/host/hostnet"
@@ -99,8 +98,8 @@ func (t *taken) apply(object any) {
 func (t *taken) run(name string, ports ...corev1.ContainerPort) {
 	t.t.Helper()
 	t.apply(&corev1.Pod{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"app": name}},
+		APIVersion: "v1", Kind: "Pod",
+		Name: name, Labels: map[string]string{"app": name},
 		Spec: corev1.PodSpec{NodeSelector: map[string]string{corev1.LabelHostname: "server"}, Containers: []corev1.Container{{
 			Name: "box", Image: host.BoxImage, ImagePullPolicy: corev1.PullNever, Command: []string{"probe", "serve"}, Ports: ports,
 		}}},
@@ -111,7 +110,7 @@ func (t *taken) run(name string, ports ...corev1.ContainerPort) {
 // thief returns a service of mallory's that requests every relevant port.
 func (t *taken) thief(name string, change func(*corev1.Service)) *corev1.Service {
 	s := &corev1.Service{
-		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"}, ObjectMeta: metav1.ObjectMeta{Name: name},
+		APIVersion: "v1", Kind: "Service", Name: name,
 		Spec: corev1.ServiceSpec{Selector: map[string]string{"app": "mallory"}},
 	}
 	for _, port := range []int32{53, 80, 443, 6443, 8080, 10250, 10256} {
@@ -217,7 +216,7 @@ func (t *taken) hostPorts() {
 	}
 	t.resolves(t.server, "a pod's host port")
 	t.apply(&corev1.Pod{
-		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"}, ObjectMeta: metav1.ObjectMeta{Name: "mallory-api"},
+		APIVersion: "v1", Kind: "Pod", Name: "mallory-api",
 		Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "box", Image: host.BoxImage, Ports: []corev1.ContainerPort{{ContainerPort: 8080, HostPort: 6443}}}}},
 	})
 	eventually(t.t, "the scheduler refuses the API server's port", func() error {

@@ -110,7 +110,7 @@ func (s *small) bystanderRound(ctx context.Context) error {
 		return err
 	}
 	maps := client.CoreV1().ConfigMaps("bystander")
-	created, err := maps.Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{GenerateName: "round-"}}, metav1.CreateOptions{})
+	created, err := maps.Create(ctx, &corev1.ConfigMap{GenerateName: "round-"}, metav1.CreateOptions{})
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ type logQuery struct {
 }
 
 func parseLogQuery(q url.Values) (logQuery, error) {
-	out := logQuery{Options: logs.Options{Tail: -1}, stream: "All"}
+	out := logQuery{Tail: -1, stream: "All"}
 	flag := func(name string, into *bool) error {
 		if v := q.Get(name); v != "" {
 			b, err := strconv.ParseBool(v)

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/agent/kubelet/pod"
 	"skiff/agent/kubelet/stats"
@@ -35,7 +34,7 @@ func (s *Server) runningPods(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (s *Server) podList(w http.ResponseWriter, want func(*corev1.Pod) bool) {
-	list := corev1.PodList{TypeMeta: metav1.TypeMeta{Kind: "PodList", APIVersion: "v1"}, Items: []corev1.Pod{}}
+	list := corev1.PodList{Kind: "PodList", APIVersion: "v1", Items: []corev1.Pod{}}
 	for _, p := range s.cfg.Pods.Pods() {
 		if want(p) {
 			list.Items = append(list.Items, *p)

@@ -4,13 +4,12 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestBudget(t *testing.T) {
 	b := New(256 << 20)
-	one, two := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "a", UID: "1"}}, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "a", UID: "2"}}
-	other := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "b", UID: "3"}}
+	one, two := &corev1.Pod{Namespace: "a", UID: "1"}, &corev1.Pod{Namespace: "a", UID: "2"}
+	other := &corev1.Pod{Namespace: "b", UID: "3"}
 	expect := func(what string, err error, fits bool) {
 		t.Helper()
 		if fits != (err == nil) {

@@ -300,7 +300,7 @@ func (m *Manager) enableControllers(dir string) {
 	}
 	enabled, _ := os.ReadFile(filepath.Join(dir, "cgroup.subtree_control"))
 	on := strings.Fields(string(enabled))
-	for _, controller := range strings.Fields(string(data)) {
+	for controller := range strings.FieldsSeq(string(data)) {
 		if slices.Contains(on, controller) {
 			continue
 		}

@@ -103,7 +103,7 @@ type Reader struct {
 }
 
 // Reader returns a Reader.
-func (m *Manager) Reader() *Reader { return &Reader{m: m, files: files{fd: -1}} }
+func (m *Manager) Reader() *Reader { return &Reader{m: m, fd: -1} }
 
 // SwapLimit returns how much a cgroup may swap in bytes, false if there is no limit. On cgroup v1, this includes the memory.
 func (r *Reader) SwapLimit(cg string) (bytes uint64, limited bool) {

@@ -7,7 +7,6 @@ import (
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestArgsLen(t *testing.T) {
@@ -23,7 +22,7 @@ func TestArgsLen(t *testing.T) {
 func TestManyServices(t *testing.T) {
 	var services []*corev1.Service
 	for i := range 200 {
-		s := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("s%d", i)}, Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.9"}}
+		s := &corev1.Service{Name: fmt.Sprintf("s%d", i), Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.9"}}
 		for port := range int32(500) {
 			s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{Port: port + 1, Protocol: corev1.ProtocolTCP})
 		}

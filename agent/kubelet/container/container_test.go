@@ -14,7 +14,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 	"sigs.k8s.io/yaml"
@@ -53,10 +52,10 @@ func testNode(t *testing.T) *Node {
 		t.Fatal(err)
 	}
 	services := map[string][]*corev1.Service{
-		"default": {{ObjectMeta: metav1.ObjectMeta{Name: "kubernetes"}, Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.1", Ports: []corev1.ServicePort{{Name: "https", Port: 443}}}}},
+		"default": {{Name: "kubernetes", Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.1", Ports: []corev1.ServicePort{{Name: "https", Port: 443}}}}},
 		"ns": {
-			{ObjectMeta: metav1.ObjectMeta{Name: "my-db"}, Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.9", Ports: []corev1.ServicePort{{Port: 5432, Protocol: corev1.ProtocolTCP}}}},
-			{ObjectMeta: metav1.ObjectMeta{Name: "headless"}, Spec: corev1.ServiceSpec{ClusterIP: "None", Ports: []corev1.ServicePort{{Port: 1}}}},
+			{Name: "my-db", Spec: corev1.ServiceSpec{ClusterIP: "10.43.0.9", Ports: []corev1.ServicePort{{Port: 5432, Protocol: corev1.ProtocolTCP}}}},
+			{Name: "headless", Spec: corev1.ServiceSpec{ClusterIP: "None", Ports: []corev1.ServicePort{{Port: 1}}}},
 		},
 	}
 	if err := os.MkdirAll(filepath.Join(dir, "pods/u1"), 0o755); err != nil {
@@ -81,7 +80,7 @@ func (noVolumes) SubPath(_ *corev1.Pod, v Volume, _, _ string, _ int, sub string
 
 func configure(t *testing.T, n *Node, spec string, image *runtimeapi.Image) (*runtimeapi.ContainerConfig, error) {
 	t.Helper()
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", Namespace: "ns", UID: "u1", Labels: map[string]string{"app": "web"}, Annotations: map[string]string{"note": strings.Repeat("x", 100<<10)}}}
+	pod := &corev1.Pod{Name: "p", Namespace: "ns", UID: "u1", Labels: map[string]string{"app": "web"}, Annotations: map[string]string{"note": strings.Repeat("x", 100<<10)}}
 	if err := yaml.UnmarshalStrict([]byte(spec), &pod.Spec); err != nil {
 		t.Fatal(err)
 	}
@@ -258,7 +257,7 @@ func TestDNS(t *testing.T) {
 		{`{dnsPolicy: None, dnsConfig: {nameservers: [192.0.2.1], searches: [x], options: [{name: ndots, value: "3"}, {name: edns0}]}}`, "192.0.2.1", "x", "ndots:3 edns0"},
 		{`{dnsPolicy: ClusterFirst, dnsConfig: {nameservers: [192.0.2.1, 192.0.2.2, 192.0.2.3], options: [{name: ndots, value: "1"}]}}`, "10.43.0.10 192.0.2.1 192.0.2.2", "ns.svc.cluster.local svc.cluster.local cluster.local lan", "ndots:1"},
 	} {
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns"}}
+		pod := &corev1.Pod{Namespace: "ns"}
 		if err := yaml.UnmarshalStrict([]byte(c.spec), &pod.Spec); err != nil {
 			t.Fatal(err)
 		}
@@ -296,7 +295,7 @@ func TestDNSBehindLoopback(t *testing.T) {
 
 func TestHostsAndHostname(t *testing.T) {
 	n := testNode(t)
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", Namespace: "ns", UID: "u1"}, Spec: corev1.PodSpec{
+	pod := &corev1.Pod{Name: "p", Namespace: "ns", UID: "u1", Spec: corev1.PodSpec{
 		Hostname: "web", Subdomain: "sub", HostAliases: []corev1.HostAlias{{IP: "192.0.2.9", Hostnames: []string{"a", "b"}}},
 	}}
 	data, err := n.hostsFile(pod, []string{"10.42.0.5"})
@@ -325,7 +324,7 @@ func TestHostsAndHostname(t *testing.T) {
 	if data, err = n.hostsFile(pod, nil); err != nil || !strings.HasPrefix(string(data), "# Kubernetes-managed hosts file (host network).\n127.0.0.1 localhost\n") {
 		t.Errorf("hosts file on the host network: %v\n%s", err, data)
 	}
-	long := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: strings.Repeat("a", 62) + "-b"}}
+	long := &corev1.Pod{Name: strings.Repeat("a", 62) + "-b"}
 	if host, _, err := n.Hostname(long); err != nil || host != strings.Repeat("a", 62) {
 		t.Errorf("host name of a long name: %q, %v", host, err)
 	}
@@ -333,7 +332,7 @@ func TestHostsAndHostname(t *testing.T) {
 
 func TestSandbox(t *testing.T) {
 	n := testNode(t)
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", Namespace: "ns", UID: "u1", Labels: map[string]string{"app": "web"}, Annotations: map[string]string{"a": "b"}}, Spec: corev1.PodSpec{
+	pod := &corev1.Pod{Name: "p", Namespace: "ns", UID: "u1", Labels: map[string]string{"app": "web"}, Annotations: map[string]string{"a": "b"}, Spec: corev1.PodSpec{
 		DNSPolicy: corev1.DNSClusterFirst, SecurityContext: &corev1.PodSecurityContext{Sysctls: []corev1.Sysctl{{Name: "net/ipv4/ip_unprivileged_port_start", Value: "0"}}},
 		Containers: []corev1.Container{{Name: "main", Ports: []corev1.ContainerPort{{ContainerPort: 53, HostPort: 5353, Protocol: corev1.ProtocolUDP}}}},
 	}}

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // TestLogsOfLongNames checks that a pod with the longest names has logs, and each of its containers a link that says
@@ -15,7 +14,7 @@ import (
 func TestLogsOfLongNames(t *testing.T) {
 	n := &Node{LogDir: t.TempDir(), LogLinkDir: t.TempDir()}
 	label := strings.Repeat("n", 63)
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: strings.Repeat("p", 253), Namespace: label, UID: "46a1cf5e-8f0b-4f0c-a8f2-3c1b2d4e5f60"}}
+	pod := &corev1.Pod{Name: strings.Repeat("p", 253), Namespace: label, UID: "46a1cf5e-8f0b-4f0c-a8f2-3c1b2d4e5f60"}
 	dir := n.PodLogDir(pod)
 	if name := filepath.Base(dir); !strings.HasPrefix(name, label+"_pppp") || !strings.HasSuffix(name, "p_"+string(pod.UID)) {
 		t.Errorf("log directory %s", name)

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 	"sigs.k8s.io/yaml"
 
@@ -33,7 +32,7 @@ func TestPodsCannotWriteComposeFiles(t *testing.T) {
 		{"subPathExpr: $(FILE)", none, false},
 		{"subPath: conf, readOnly: true", fill, false},
 	} {
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", Namespace: "ns", UID: "u1", Annotations: map[string]string{containeroptions.Prefix + "c": c.options}}}
+		pod := &corev1.Pod{Name: "p", Namespace: "ns", UID: "u1", Annotations: map[string]string{containeroptions.Prefix + "c": c.options}}
 		spec := `{volumes: [{name: v, persistentVolumeClaim: {claimName: c}}],
   containers: [{name: c, env: [{name: FILE, value: .env}], volumeMounts: [{name: v, mountPath: /v, ` + c.mount + `}]}]}`
 		if err := yaml.UnmarshalStrict([]byte(spec), &pod.Spec); err != nil {

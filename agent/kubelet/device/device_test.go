@@ -21,7 +21,6 @@ import (
 	"google.golang.org/grpc/status"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	pluginapi "k8s.io/kubelet/pkg/apis/deviceplugin/v1beta1"
 	"k8s.io/utils/ptr"
@@ -201,7 +200,7 @@ func devices(ids ...string) []*pluginapi.Device {
 
 // pod returns a pod whose containers request sticks. A name with a + is an init container, with a * a sidecar.
 func pod(uid string, containers ...string) *corev1.Pod {
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: uid, Namespace: "default", UID: types.UID(uid)}}
+	p := &corev1.Pod{Name: uid, Namespace: "default", UID: types.UID(uid)}
 	for _, text := range containers {
 		name, count, _ := strings.Cut(text, "=")
 		c := corev1.Container{Name: strings.TrimRight(name, "+*"), Resources: corev1.ResourceRequirements{Limits: corev1.ResourceList{stick: resource.MustParse(count)}}}

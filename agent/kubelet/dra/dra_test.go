@@ -16,7 +16,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
-	"k8s.io/utils/ptr"
 
 	"skiff/agent/kubelet/pluginwatcher"
 )
@@ -46,8 +45,8 @@ func TestSharedClaim(t *testing.T) {
 
 func TestDevicesOfContainers(t *testing.T) {
 	pod, generated := podWith("one", "x"), allocated("generated", "gpu")
-	generated.OwnerReferences = []metav1.OwnerReference{{UID: "one", Controller: ptr.To(true)}}
-	template := ptr.To("template")
+	generated.OwnerReferences = []metav1.OwnerReference{{UID: "one", Controller: new(true)}}
+	template := new("template")
 	pod.Spec.ResourceClaims = append(pod.Spec.ResourceClaims, corev1.PodResourceClaim{Name: "own", ResourceClaimTemplateName: template},
 		corev1.PodResourceClaim{Name: "unneeded", ResourceClaimTemplateName: template})
 	pod.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{{Name: "own", ResourceClaimName: &generated.Name}, {Name: "unneeded"}}
@@ -76,8 +75,8 @@ func TestDevicesOfContainers(t *testing.T) {
 func TestClaimsThatCannotBeUsed(t *testing.T) {
 	pending, foreign := allocated("pending"), podWith("one")
 	pending.Status.Allocation = nil
-	foreign.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "x", ResourceClaimTemplateName: ptr.To("template")}}
-	foreign.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{{Name: "x", ResourceClaimName: ptr.To("x")}}
+	foreign.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "x", ResourceClaimTemplateName: new("template")}}
+	foreign.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{{Name: "x", ResourceClaimName: new("x")}}
 	n := newNode(t, allocated("x", "gpu"), allocated("y", "nic"), pending)
 	gpu := n.plugin("gpu", "gpu", false)
 	for want, pod := range map[string]*corev1.Pod{

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc"
 	corev1 "k8s.io/api/core/v1"
 	resourcev1 "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
@@ -106,7 +105,7 @@ func (n *node) serve(driver, socket string, old bool) *fakePlugin {
 	n.t.Helper()
 	l, err := net.Listen("unix", filepath.Join(n.dir, socket))
 	n.want(err, "")
-	p := &fakePlugin{Plugin: pluginwatcher.Plugin{Name: driver, Endpoint: socket}, server: grpc.NewServer(), reports: make(chan *healthpb.DeviceHealth)}
+	p := &fakePlugin{Name: driver, Endpoint: socket, server: grpc.NewServer(), reports: make(chan *healthpb.DeviceHealth)}
 	if old {
 		p.Versions = []string{drabeta.DRAPluginService, healthalpha.DRAResourceHealthService}
 		drabeta.RegisterDRAPluginServer(p.server, drabeta.V1ServerWrapper{DRAPluginServer: p})
@@ -198,7 +197,7 @@ func (p *fakePlugin) NodeWatchResources(_ *healthpb.NodeWatchResourcesRequest, s
 
 // allocated returns a claim with devices of the drivers, which is reserved for the pods one and two.
 func allocated(name string, drivers ...string) *resourcev1.ResourceClaim {
-	c := &resourcev1.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "home", Name: name, UID: types.UID("uid-" + name)}}
+	c := &resourcev1.ResourceClaim{Namespace: "home", Name: name, UID: types.UID("uid-" + name)}
 	c.Status.ReservedFor = []resourcev1.ResourceClaimConsumerReference{{UID: "one"}, {UID: "two"}}
 	c.Status.Allocation = &resourcev1.AllocationResult{}
 	for _, driver := range drivers {
@@ -209,7 +208,7 @@ func allocated(name string, drivers ...string) *resourcev1.ResourceClaim {
 
 // podWith returns a pod whose container main has the claims.
 func podWith(name string, claims ...string) *corev1.Pod {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "home", Name: name, UID: types.UID(name)}}
+	pod := &corev1.Pod{Namespace: "home", Name: name, UID: types.UID(name)}
 	pod.Spec.Containers = []corev1.Container{{Name: "main"}}
 	for _, c := range claims {
 		pod.Spec.ResourceClaims = append(pod.Spec.ResourceClaims, corev1.PodResourceClaim{Name: c, ResourceClaimName: &c})

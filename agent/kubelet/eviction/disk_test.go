@@ -13,7 +13,6 @@ import (
 
 	"skiff/agent/kubelet/localvolume"
 	"skiff/internal/files/diskusage"
-	"skiff/internal/protocol/volumeapi"
 )
 
 // Measure does not find the volumes named "purged", which are erased at that moment.
@@ -28,7 +27,7 @@ func (w *world) Hold(v localvolume.Usage)      { w.logf("hold %s", v.Claim) }
 // claim adds a volume, which the pod with the same name uses, if there is one.
 func (w *world) claim(namespace, name string, size int64, used diskusage.Usage) {
 	w.volumes = append(w.volumes, localvolume.Usage{
-		Volume: volumeapi.Volume{Namespace: namespace, Claim: name, Path: "/volumes/" + name}, Used: used, Claimed: diskusage.Usage{Bytes: size, Inodes: size/4096 + 64},
+		Namespace: namespace, Claim: name, Path: "/volumes/" + name, Used: used, Claimed: diskusage.Usage{Bytes: size, Inodes: size/4096 + 64},
 	})
 }
 

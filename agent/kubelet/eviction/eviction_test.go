@@ -12,9 +12,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"skiff/agent/kubelet/localvolume"
 	"skiff/agent/kubelet/pod"
@@ -146,8 +144,8 @@ func (w *world) add(name string, priority int32, request string, p fakePod) {
 	if request != "" {
 		c.Resources.Requests = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse(request), corev1.ResourceEphemeralStorage: resource.MustParse(request)}
 	}
-	p.Pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, UID: types.UID(name)}, Spec: corev1.PodSpec{
-		Priority: &priority, TerminationGracePeriodSeconds: ptr.To(int64(20)), Containers: []corev1.Container{c},
+	p.Pod = &corev1.Pod{Name: name, UID: types.UID(name), Spec: corev1.PodSpec{
+		Priority: &priority, TerminationGracePeriodSeconds: new(int64(20)), Containers: []corev1.Container{c},
 	}}
 	w.pods = append(w.pods, &p)
 }
@@ -284,7 +282,7 @@ func TestEvictions(t *testing.T) {
 			Hard: DefaultHard(), Soft: Thresholds{MemoryAvailable: {Quantity: 500 * mib}}, GracePeriods: map[Signal]time.Duration{MemoryAvailable: time.Minute}, MaxPodGracePeriod: -1,
 		}, func(w *world) {
 			w.add("a", 0, "", fakePod{memory: 600 * mib})
-			w.pods[0].Spec.TerminationGracePeriodSeconds = ptr.To(int64(3600))
+			w.pods[0].Spec.TerminationGracePeriodSeconds = new(int64(3600))
 			sleep(2 * time.Minute)
 			w.pods[0].memory = gib - 24*mib
 			sleep(time.Minute)
@@ -349,7 +347,7 @@ func TestAdmit(t *testing.T) {
 		{[]corev1.NodeConditionType{corev1.NodeMemoryPressure}, limited, ""},
 		{[]corev1.NodeConditionType{corev1.NodeMemoryPressure}, corev1.PodSpec{Tolerations: []corev1.Toleration{{Key: corev1.TaintNodeMemoryPressure, Operator: corev1.TolerationOpExists}}}, ""},
 		{[]corev1.NodeConditionType{corev1.NodeDiskPressure, corev1.NodeMemoryPressure}, limited, "The node had condition: [DiskPressure MemoryPressure]. "},
-		{[]corev1.NodeConditionType{corev1.NodeDiskPressure}, corev1.PodSpec{Priority: ptr.To(int32(2_000_000_000))}, ""},
+		{[]corev1.NodeConditionType{corev1.NodeDiskPressure}, corev1.PodSpec{Priority: new(int32(2_000_000_000))}, ""},
 	} {
 		m := New(Config{}, Deps{})
 		m.conditions.Store(&c.conditions)

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
@@ -49,7 +48,7 @@ func TestAdmit(t *testing.T) {
 				Cgroup: func(types.UID) (freezer.Cgroup, error) { return freezer.Cgroup(t.TempDir()), nil },
 				Mark:   func(string, bool) error { return nil }, IsMarked: func(string) bool { return true },
 			}
-			err := New(cfg).Admit(t.Context(), "pod", &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "volume"}}, "/path")
+			err := New(cfg).Admit(t.Context(), "pod", &corev1.PersistentVolume{Name: "volume"}, "/path")
 			if afterRestart := New(cfg).Check("pod", ""); (err == nil) != c.runs || (afterRestart == nil) != c.runs {
 				t.Errorf("got %v, and %v after a restart", err, afterRestart)
 			}

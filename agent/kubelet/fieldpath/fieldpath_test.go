@@ -6,13 +6,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestMetadata(t *testing.T) {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
-		Name: "p", Namespace: "ns", UID: "u", Labels: map[string]string{"b": "2", "a": `say "x"`}, Annotations: map[string]string{"example.org/K": "v"},
-	}}
+	pod := &corev1.Pod{
+		Name: "p", Namespace: "ns", UID: "u", Labels: map[string]string{"b": "2", "a": `say "x"`}, Annotations: map[string]string{"example.org/K": "v"}}
 	for path, want := range map[string]string{
 		"metadata.name": "p", "metadata.namespace": "ns", "metadata.uid": "u",
 		"metadata.labels":      "a=\"say \\\"x\\\"\"\nb=\"2\"",

@@ -51,7 +51,7 @@ func TestServers(t *testing.T) {
 		}
 		secret := dockerSecret("s", "{"+string(entry)+`: {"username": "u", "password": "p"}}`)
 		for list, want := range map[string]int{tt.images: 1, tt.others: 0} {
-			for _, image := range strings.Fields(list) {
+			for image := range strings.FieldsSeq(list) {
 				got := lookup(image, []*corev1.Secret{secret})
 				if len(got) != want {
 					t.Errorf("%q for %s: %d credentials, want %d", tt.entry, image, len(got), want)

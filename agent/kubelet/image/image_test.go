@@ -10,7 +10,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/record"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
@@ -64,7 +63,7 @@ func TestSlowPulls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New(fakert.New(fakert.Options{Registry: []string{"app"}, PullDelay: time.Hour}), record.NewFakeRecorder(100), Config{})
 		pull := func(namespace string) error {
-			_, err := m.Ensure(t.Context(), Request{Pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: namespace}}, Image: "app", Policy: corev1.PullAlways})
+			_, err := m.Ensure(t.Context(), Request{Pod: &corev1.Pod{Namespace: namespace}, Image: "app", Policy: corev1.PullAlways})
 			return err
 		}
 		var others sync.WaitGroup

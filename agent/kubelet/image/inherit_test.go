@@ -42,7 +42,7 @@ func TestInherited(t *testing.T) {
 				if err := Inherit(dir, []Inherited{c.image}); err != nil {
 					t.Fatal(err)
 				}
-				pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(time.Now().Add(c.created))}}
+				pod := &corev1.Pod{CreationTimestamp: metav1.NewTime(time.Now().Add(c.created))}
 				time.Sleep(c.now)
 				m := New(rt, record.NewFakeRecorder(10), Config{RecordFile: RecordFile(dir), Fallback: func() bool { return !c.noFallback }})
 				if kept := m.inherited(t.Context(), Request{Pod: pod, Image: spec.Image}, spec) != nil; kept != c.kept {

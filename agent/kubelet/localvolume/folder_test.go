@@ -68,7 +68,7 @@ func TestFolderIsNeverLost(t *testing.T) {
 	}
 	must(n.Discard(t.Context(), volumedata.Discard{Place: at, Erase: true}))
 
-	must(n.Delete(t.Context(), volumeapi.Deletion{Target: volumeapi.Target{Path: volumeapi.PathOf(pv)}}))
+	must(n.Delete(t.Context(), volumeapi.Deletion{Path: volumeapi.PathOf(pv)}))
 	if left, _ := Stored(n.cfg.DataDir); len(left) > 0 {
 		t.Fatalf("the node still has %v", left)
 	}

@@ -28,7 +28,7 @@ func (m *Manager) keep(p place) {
 func (m *Manager) keptIn(dir directory) (list []entry) {
 	for p, usage := range m.kept {
 		if p.dir == dir && m.cfg.InUse(p.live()) {
-			e := entry{place: p, stamp: stamp{Volume: p.describe(), Inodes: usage.Inodes}}
+			e := entry{place: p, Volume: p.describe(), Inodes: usage.Inodes}
 			e.Bytes = usage.Bytes
 			list = append(list, e)
 		}

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/protocol/volumeapi"
 )
@@ -88,7 +87,7 @@ func (n *node) create(r volumeapi.Request, size int) string {
 }
 
 func (n *node) delete(path string) error {
-	return n.api.Delete(n.t.Context(), "box", volumeapi.Deletion{Target: volumeapi.Target{Path: path}})
+	return n.api.Delete(n.t.Context(), "box", volumeapi.Deletion{Path: path})
 }
 
 func (n *node) inventory() volumeapi.Inventory {
@@ -100,9 +99,9 @@ func (n *node) inventory() volumeapi.Inventory {
 
 // locate returns the directory that a pod gets for a volume with this path.
 func (n *node) locate(path string) (string, error) {
-	v := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pv"}}
+	v := &corev1.PersistentVolume{Name: "pv"}
 	v.Spec.Local = &corev1.LocalVolumeSource{Path: path}
-	return n.Locate(&corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "mounted"}}, v)
+	return n.Locate(&corev1.PersistentVolumeClaim{Namespace: "shop", Name: "mounted"}, v)
 }
 
 func must(t *testing.T, err error) {

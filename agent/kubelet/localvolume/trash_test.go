@@ -31,12 +31,12 @@ func pass(d time.Duration) {
 
 func TestUndelete(t *testing.T) {
 	n := newNode(t, Options{})
-	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "long-name", Labels: map[string]string{"a": "b"}}}
+	claim := &corev1.PersistentVolumeClaim{Namespace: "shop", Name: "long-name", Labels: map[string]string{"a": "b"}}
 	path := n.create(volumeapi.Request{Name: name, Parent: n.other, Record: volumeapi.RecordOf(claim, nil)}, 1<<20)
 	n.inUse[path] = true
 	wantError(t, "delete a volume in use", n.delete(path), volumeapi.StatusBusy, "still uses")
 	clear(n.inUse)
-	wantError(t, "delete only an empty volume", n.api.Delete(t.Context(), "box", volumeapi.Deletion{Target: volumeapi.Target{Path: path}, OnlyEmpty: true}), volumeapi.StatusNotEmpty, "")
+	wantError(t, "delete only an empty volume", n.api.Delete(t.Context(), "box", volumeapi.Deletion{Path: path, OnlyEmpty: true}), volumeapi.StatusNotEmpty, "")
 	wantError(t, "purge a volume outside of the trash", n.api.Purge(t.Context(), "box", path), volumeapi.StatusBusy, "not in the trash")
 	must(t, n.delete(path))
 	must(t, n.delete(path))
@@ -64,7 +64,7 @@ func TestUndelete(t *testing.T) {
 // TestHostileVolume checks what a tenant's claim and files can make of a volume in the trash.
 func TestHostileVolume(t *testing.T) {
 	n := newNode(t, Options{})
-	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "data", Annotations: map[string]string{"a": strings.Repeat("<", 250_000)}}}
+	claim := &corev1.PersistentVolumeClaim{Namespace: "shop", Name: "data", Annotations: map[string]string{"a": strings.Repeat("<", 250_000)}}
 	claim.Spec.Selector = &metav1.LabelSelector{MatchLabels: claim.Annotations}
 	path := n.create(volumeapi.Request{Name: name, Record: volumeapi.RecordOf(claim, nil)}, 1)
 	must(t, os.MkdirAll(path+strings.Repeat("/d", 250), 0o700))
@@ -109,7 +109,7 @@ func TestSkipTrash(t *testing.T) {
 	for what, keep := range map[string]time.Duration{"request": 0, "node": -1} {
 		n := newNode(t, Options{KeepDeleted: keep})
 		path := n.create(volumeapi.Request{Name: name}, 1)
-		must(t, n.api.Delete(t.Context(), "box", volumeapi.Deletion{Target: volumeapi.Target{Path: path}, SkipTrash: keep == 0}))
+		must(t, n.api.Delete(t.Context(), "box", volumeapi.Deletion{Path: path, SkipTrash: keep == 0}))
 		if p := n.place(name); p.exists() || exists(p.removed()) || exists(p.recordFile()) {
 			t.Errorf("%s: the volume is still there", what)
 		}
@@ -216,7 +216,7 @@ func TestPostponed(t *testing.T) {
 		"outdated stamp": {func(n *node, p place) { pass(6 * time.Hour); e := p.entry(); postpone(n, p); must(n.t, e.save()) }, true},
 		"deleted again": {func(n *node, p place) {
 			postpone(n, p)
-			_, err := n.Undelete(n.t.Context(), volumeapi.Undeletion{Target: volumeapi.Target{Path: p.trashed()}})
+			_, err := n.Undelete(n.t.Context(), volumeapi.Undeletion{Path: p.trashed()})
 			must(n.t, err)
 			must(n.t, n.delete(p.live()))
 		}, false},
@@ -379,10 +379,10 @@ func TestVolumesWithoutClaims(t *testing.T) {
 	n := newNode(t, Options{})
 	const quota = 1 << 20
 	request := func(namespace, class string, i int) volumeapi.Request {
-		claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: namespace}, Spec: corev1.PersistentVolumeClaimSpec{
+		claim := &corev1.PersistentVolumeClaim{Namespace: namespace, Spec: corev1.PersistentVolumeClaimSpec{
 			StorageClassName: &class, Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Mi")}},
 		}}
-		return volumeapi.Request{Name: nameOf(namespace, i), Size: quota, Quota: quota, Record: volumeapi.Record{Claim: claim}}
+		return volumeapi.Request{Name: nameOf(namespace, i), Size: quota, Quota: quota, Claim: claim}
 	}
 	retained := request("shop", "local", 0)
 	retained.Volume = &corev1.PersistentVolume{Spec: corev1.PersistentVolumeSpec{PersistentVolumeReclaimPolicy: corev1.PersistentVolumeReclaimRetain}}

@@ -63,7 +63,7 @@ func (m *Manager) Measure(ctx context.Context, selected func(dir string) bool) [
 		places, _ := dir.list("", removedPrefix)
 		for _, p := range places {
 			// It has no namespace, whose other volumes would be blamed for it.
-			u := Usage{Volume: volumeapi.Volume{Path: p.removed()}, Trashed: true}
+			u := Usage{Path: p.removed(), Trashed: true}
 			u.measure(ctx)
 			all = append(all, u)
 		}

@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/protocol/volumeapi"
 )
@@ -29,7 +28,7 @@ func TestMeasureWhileErasing(t *testing.T) {
 
 func TestHold(t *testing.T) {
 	n := newNode(t, Options{})
-	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "data"}}
+	claim := &corev1.PersistentVolumeClaim{Namespace: "shop", Name: "data"}
 	claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Mi")}
 	path := n.create(volumeapi.Request{Name: name, Size: 1 << 20, Record: volumeapi.RecordOf(claim, nil)}, 3<<20)
 	n.create(volumeapi.Request{Name: nameOf("shop", 2), Parent: n.other, Record: volumeapi.RecordOf(claim, nil)}, 1)

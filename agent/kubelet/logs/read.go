@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -87,8 +88,8 @@ func tailStart(all []string, n int64) (file int, skip int64, err error) {
 		lines, err := countLines(all[len(all)-1])
 		return len(all) - 1, lines, err
 	}
-	for i := len(all) - 1; i >= 0; i-- {
-		lines, err := countLines(all[i])
+	for i, a := range slices.Backward(all) {
+		lines, err := countLines(a)
 		if err != nil {
 			return 0, 0, err
 		}

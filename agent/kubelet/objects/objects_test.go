@@ -16,12 +16,12 @@ import (
 )
 
 func pod() *corev1.Pod {
-	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", Namespace: "ns", UID: "u1"}, Spec: corev1.PodSpec{
+	return &corev1.Pod{Name: "p", Namespace: "ns", UID: "u1", Spec: corev1.PodSpec{
 		ImagePullSecrets: []corev1.LocalObjectReference{{Name: "pull"}},
-		Volumes: []corev1.Volume{{VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
-			{ConfigMap: &corev1.ConfigMapProjection{LocalObjectReference: corev1.LocalObjectReference{Name: "cm"}}},
-		}}}}},
-		Containers: []corev1.Container{{EnvFrom: []corev1.EnvFromSource{{SecretRef: &corev1.SecretEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: "env"}}}}}},
+		Volumes: []corev1.Volume{{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
+			{ConfigMap: &corev1.ConfigMapProjection{Name: "cm"}},
+		}}}},
+		Containers: []corev1.Container{{EnvFrom: []corev1.EnvFromSource{{SecretRef: &corev1.SecretEnvSource{Name: "env"}}}}},
 	}}
 }
 
@@ -45,7 +45,7 @@ func story(t *testing.T, client *fake.Clientset, s Source) {
 	if _, err := s.ConfigMap(ctx, "ns", "cm"); !apierrors.IsNotFound(err) || err.Error() != `configmap "cm" not found` {
 		t.Errorf("a missing ConfigMap: %v", err)
 	}
-	cm := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "cm", Namespace: "ns", UID: "c", ResourceVersion: "1"}, Data: map[string]string{"k": "1"}}
+	cm := &corev1.ConfigMap{Name: "cm", Namespace: "ns", UID: "c", ResourceVersion: "1", Data: map[string]string{"k": "1"}}
 	write := func(version, value string) {
 		t.Helper()
 		cm = cm.DeepCopy()
@@ -97,7 +97,7 @@ func TestWatched(t *testing.T) {
 func TestImmutableIsReadOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		yes := true
-		client := fake.NewClientset(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "cm", Namespace: "ns"}, Immutable: &yes})
+		client := fake.NewClientset(&corev1.ConfigMap{Name: "cm", Namespace: "ns", Immutable: &yes})
 		s := NewWatched(client, nil, slog.New(slog.DiscardHandler))
 		defer s.Close()
 		s.Track(pod())
@@ -111,7 +111,7 @@ func TestImmutableIsReadOnce(t *testing.T) {
 }
 
 func TestWatchesAreLimited(t *testing.T) {
-	w := NewWatched(fake.NewClientset(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "env", Namespace: "ns"}}), nil, slog.New(slog.DiscardHandler))
+	w := NewWatched(fake.NewClientset(&corev1.Secret{Name: "env", Namespace: "ns"}), nil, slog.New(slog.DiscardHandler))
 	defer w.Close()
 	w.maxWatches = 2
 	other := pod()

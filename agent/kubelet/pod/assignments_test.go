@@ -39,7 +39,7 @@ func (w *world) withPolicy(cfg Config) Config {
 		w.t.Fatal(err)
 	}
 	m, err := resourcemanager.New(resourcemanager.Config{
-		Options:    resourcemanager.Options{CPU: cpumanager.Options{Static: true, Reserved: reserved}},
+		CPU:        cpumanager.Options{Static: true, Reserved: reserved},
 		Machine:    &topology.Machine{CPUs: []topology.CPU{{}, {ID: 1, Core: 1}, {ID: 2, Core: 2}}},
 		RecordFile: filepath.Join(w.dir, "assignments.json"), Log: slog.New(slog.DiscardHandler),
 	})

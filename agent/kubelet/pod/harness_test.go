@@ -173,7 +173,7 @@ func (w *world) start() {
 	w.cancel, w.done = cancel, make(chan struct{})
 	log := slog.New(slog.NewTextHandler(testWriter{w.t}, nil))
 	source := objects.NewWatched(w.client, nil, log)
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", UID: "node-uid", Labels: map[string]string{"zone": "a"}}, Status: corev1.NodeStatus{Allocatable: corev1.ResourceList{
+	node := &corev1.Node{Name: "n1", UID: "node-uid", Labels: map[string]string{"zone": "a"}, Status: corev1.NodeStatus{Allocatable: corev1.ResourceList{
 		corev1.ResourceCPU: resource.MustParse("2"), corev1.ResourceMemory: resource.MustParse("1Gi"), corev1.ResourcePods: resource.MustParse("3"),
 	}}}
 	cnode := &container.Node{

@@ -148,7 +148,7 @@ func (r runtimeState) isStatic() bool {
 // podFromRuntime restores from labels and annotations what is needed to stop an orphaned pod
 // gracefully.
 func podFromRuntime(uid types.UID, v runtimeState) *corev1.Pod {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: uid}}
+	pod := &corev1.Pod{UID: uid}
 	labels := map[string]string{}
 	for _, s := range v.sandboxes {
 		labels = s.Labels

@@ -28,9 +28,8 @@ func (w *world) lossCommand(args []string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		pod.Spec.EphemeralContainers = append(pod.Spec.EphemeralContainers, corev1.EphemeralContainer{EphemeralContainerCommon: corev1.EphemeralContainerCommon{
-			Name: args[2], Image: "busybox", ImagePullPolicy: corev1.PullIfNotPresent, Command: []string{"pause"},
-		}})
+		pod.Spec.EphemeralContainers = append(pod.Spec.EphemeralContainers, corev1.EphemeralContainer{
+			Name: args[2], Image: "busybox", ImagePullPolicy: corev1.PullIfNotPresent, Command: []string{"pause"}})
 		_, err = pods.Update(ctx, pod, metav1.UpdateOptions{})
 		return "", err
 	case "logpath": // logpath POD CONTAINER: the log of a container that the runtime has lost

@@ -89,7 +89,7 @@ func (w *world) command(archive *txtar.Archive, args []string) string {
 	case "create":
 		return fail(w.create(file(archive, args[1])))
 	case "configmap": // configmap NAME KEY=VALUE...
-		cm := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: args[1], Namespace: "default", ResourceVersion: strconv.Itoa(int(time.Now().UnixNano()))}, Data: pairs(args[2:])}
+		cm := &corev1.ConfigMap{Name: args[1], Namespace: "default", ResourceVersion: strconv.Itoa(int(time.Now().UnixNano())), Data: pairs(args[2:])}
 		_, err := w.client.CoreV1().ConfigMaps("default").Update(ctx, cm, metav1.UpdateOptions{})
 		if apierrors.IsNotFound(err) {
 			_, err = w.client.CoreV1().ConfigMaps("default").Create(ctx, cm, metav1.CreateOptions{})

@@ -147,7 +147,7 @@ func statusPatch(base *corev1.Pod, status corev1.PodStatus) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	after, err := json.Marshal(corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: base.UID}, Status: status})
+	after, err := json.Marshal(corev1.Pod{UID: base.UID, Status: status})
 	if err != nil {
 		return nil, err
 	}

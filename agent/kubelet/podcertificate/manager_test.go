@@ -38,12 +38,12 @@ type harness struct {
 
 func run(t *testing.T, test func(h *harness)) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &harness{t: t, client: fake.NewSimpleClientset(&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "web", UID: "account"}})}
-		h.pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "p", UID: "pod"}, Spec: corev1.PodSpec{
+		h := &harness{t: t, client: fake.NewSimpleClientset(&corev1.ServiceAccount{Namespace: "shop", Name: "web", UID: "account"})}
+		h.pod = &corev1.Pod{Namespace: "shop", Name: "p", UID: "pod", Spec: corev1.PodSpec{
 			ServiceAccountName: "web",
-			Volumes: []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
+			Volumes: []corev1.Volume{{Name: "v", Projected: &corev1.ProjectedVolumeSource{
 				Sources: []corev1.VolumeProjection{{PodCertificate: &corev1.PodCertificateProjection{SignerName: "a.b/c", KeyType: "ED25519"}}},
-			}}}},
+			}}},
 		}}
 		h.client.PrependReactor("create", "*", func(a k8stesting.Action) (bool, runtime.Object, error) {
 			h.mu.Lock()
@@ -56,7 +56,7 @@ func run(t *testing.T, test func(h *harness)) {
 		h.Manager = New(Config{
 			Client: h.client, Changed: func(types.UID) {}, Log: slog.New(slog.DiscardHandler),
 			Node: func() (*corev1.Node, error) {
-				return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "box", UID: "node"}}, nil
+				return &corev1.Node{Name: "box", UID: "node"}, nil
 			},
 			Warn: func(_ *corev1.Pod, reason, _ string) {
 				h.mu.Lock()

@@ -58,8 +58,8 @@ func (p *projection) request(ctx context.Context, k key) (certificate, error) {
 		return certificate{}, &refusal{*c, r.Namespace + "/" + r.Name}
 	}
 	return certificate{
-		Credentials: Credentials{Key: k.pem, Chain: onlyCertificates(r.Status.CertificateChain)},
-		refreshAt:   local(r.Status.BeginRefreshAt), notAfter: local(r.Status.NotAfter),
+		Key: k.pem, Chain: onlyCertificates(r.Status.CertificateChain),
+		refreshAt: local(r.Status.BeginRefreshAt), notAfter: local(r.Status.NotAfter),
 	}, nil
 }
 
@@ -76,10 +76,8 @@ func (p *projection) create(ctx context.Context, k key) (*certificatesv1.PodCert
 		return nil, err
 	}
 	return client.CertificatesV1().PodCertificateRequests(pod.Namespace).Create(ctx, &certificatesv1.PodCertificateRequest{
-		ObjectMeta: metav1.ObjectMeta{
-			GenerateName: "req-", Namespace: pod.Namespace,
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID}},
-		},
+		GenerateName: "req-", Namespace: pod.Namespace,
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID}},
 		Spec: certificatesv1.PodCertificateRequestSpec{
 			SignerName: p.spec.SignerName, MaxExpirationSeconds: p.spec.MaxExpirationSeconds, UnverifiedUserAnnotations: p.spec.UserAnnotations,
 			PodName: pod.Name, PodUID: pod.UID, ServiceAccountName: account.Name, ServiceAccountUID: account.UID,

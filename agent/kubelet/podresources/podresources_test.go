@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	podresourcesv1 "k8s.io/kubelet/pkg/apis/podresources/v1"
 	"k8s.io/kubelet/pkg/apis/podresources/v1alpha1"
@@ -35,7 +34,7 @@ func (oneClaim) Container(_ types.UID, name string) []*podresourcesv1.DynamicRes
 }
 
 func TestServer(t *testing.T) {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "camera", Namespace: "home", UID: "1"}, Spec: corev1.PodSpec{
+	pod := &corev1.Pod{Name: "camera", Namespace: "home", UID: "1", Spec: corev1.PodSpec{
 		InitContainers: []corev1.Container{{Name: "ended"}, {Name: "side", RestartPolicy: ptr.To(corev1.ContainerRestartPolicyAlways)}},
 		Containers:     []corev1.Container{{Name: "app"}},
 	}}

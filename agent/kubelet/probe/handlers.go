@@ -229,7 +229,7 @@ func checkPort(n int) error {
 
 // Request returns the request for an HTTP action. Lifecycle hooks use it as well.
 func Request(ctx context.Context, pod *corev1.Pod, containerName, podIP string, h *corev1.HTTPGetAction) (*http.Request, error) {
-	return request(ctx, attempt{pod: pod, name: containerName, podIP: podIP, spec: &corev1.Probe{ProbeHandler: corev1.ProbeHandler{HTTPGet: h}}})
+	return request(ctx, attempt{pod: pod, name: containerName, podIP: podIP, spec: &corev1.Probe{HTTPGet: h}})
 }
 
 // Transport returns the transport of HTTP probes. It uses no proxy, reuses no connections, and does

@@ -72,9 +72,9 @@ func TestHTTP(t *testing.T) {
 		{"/missing", Failure, "HTTP probe failed with statuscode: 404"},
 		{"/long-header", Failure, "Get"},
 	} {
-		a := attemptOf(port, corev1.Probe{ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
+		a := attemptOf(port, corev1.Probe{HTTPGet: &corev1.HTTPGetAction{
 			Path: c.path, Port: intstr.FromString("web"), HTTPHeaders: []corev1.HTTPHeader{{Name: "Host", Value: "example.org"}, {Name: "X-One", Value: "1"}},
-		}}})
+		}})
 		if got, out := m.probe(t.Context(), a); got != c.want || !strings.HasPrefix(out, c.out) {
 			t.Errorf("%s: %v %q, want %v %q", c.path, got, out, c.want, c.out)
 		}
@@ -85,9 +85,9 @@ func TestHTTP(t *testing.T) {
 	if ev := <-events.Events; !strings.Contains(ev, "ProbeWarning") {
 		t.Errorf("event %q about the redirect away", ev)
 	}
-	a := attemptOf(0, corev1.Probe{ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
+	a := attemptOf(0, corev1.Probe{HTTPGet: &corev1.HTTPGetAction{
 		Path: "/ok", Scheme: "HTTPS", Port: intstr.FromInt(portFrom(t, tlsServer.Listener.Addr().String())),
-	}}})
+	}})
 	if got, out := m.probe(t.Context(), a); got != Success {
 		t.Errorf("HTTPS with an unknown certificate: %q", out)
 	}
@@ -100,7 +100,7 @@ func TestTCP(t *testing.T) {
 	}
 	m := New(Config{})
 	port := portFrom(t, l.Addr().String())
-	a := attemptOf(port, corev1.Probe{ProbeHandler: corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromString("web")}}})
+	a := attemptOf(port, corev1.Probe{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromString("web")}})
 	if got, out := m.probe(t.Context(), a); got != Success {
 		t.Errorf("open port: %q", out)
 	}
@@ -125,7 +125,7 @@ func TestGRPC(t *testing.T) {
 	defer srv.Stop()
 	m := New(Config{})
 	service := "db"
-	a := attemptOf(0, corev1.Probe{ProbeHandler: corev1.ProbeHandler{GRPC: &corev1.GRPCAction{Port: int32(portFrom(t, l.Addr().String())), Service: &service}}})
+	a := attemptOf(0, corev1.Probe{GRPC: &corev1.GRPCAction{Port: int32(portFrom(t, l.Addr().String())), Service: &service}})
 	status.SetServingStatus("db", grpc_health_v1.HealthCheckResponse_SERVING)
 	if got, out := m.probe(t.Context(), a); got != Success {
 		t.Errorf("serving: %q", out)
@@ -166,9 +166,9 @@ func TestGRPCLimitsAnswers(t *testing.T) {
 	defer srv.Stop()
 	m := New(Config{})
 	for _, service := range []string{"error", "answer"} {
-		a := attemptOf(0, corev1.Probe{ProbeHandler: corev1.ProbeHandler{GRPC: &corev1.GRPCAction{
+		a := attemptOf(0, corev1.Probe{GRPC: &corev1.GRPCAction{
 			Port: int32(portFrom(t, l.Addr().String())), Service: &service,
-		}}})
+		}})
 		if got, out := m.probe(t.Context(), a); got != Failure || len(out) > maxHeader {
 			t.Errorf("%s: %v with %d bytes, want a short error", service, got, len(out))
 		}
@@ -190,7 +190,7 @@ func (r slowRuntime) ExecSync(ctx context.Context, _ string, _ []string, _ time.
 // TestSlowRuntime checks that a container is not blamed for the time that the runtime takes.
 func TestSlowRuntime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := attemptOf(0, corev1.Probe{ProbeHandler: corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: []string{"true"}}}})
+		a := attemptOf(0, corev1.Probe{Exec: &corev1.ExecAction{Command: []string{"true"}}})
 		for delay, want := range map[time.Duration]Result{time.Minute: Success, time.Hour: Unknown} {
 			if got, out := New(Config{Exec: slowRuntime(delay)}).probe(t.Context(), a); got != want {
 				t.Errorf("start after %s: %v %q, want %v", delay, got, out, want)

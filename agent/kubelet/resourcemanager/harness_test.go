@@ -12,7 +12,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
@@ -56,7 +55,7 @@ func start(t *testing.T, cfg Config) *Manager {
 // "sidecar:" if it is one. The containers are named 0, 1 and so on.
 func newPod(text string) *corev1.Pod {
 	words := strings.Fields(text)
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: words[0], UID: types.UID(words[0])}}
+	pod := &corev1.Pod{Name: words[0], UID: types.UID(words[0])}
 	for i, word := range words[1:] {
 		kind, amounts, isInit := strings.Cut(word, ":")
 		if !isInit {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -16,7 +17,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"skiff/agent/kubelet/cgroup"
@@ -85,7 +85,7 @@ func crowd(b *testing.B, size int) *Collector {
 	for i := range size {
 		id := strconv.Itoa(i)
 		p := Pod{
-			Object:  &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "web-" + id, UID: types.UID("u" + id)}},
+			Object:  &corev1.Pod{Namespace: "default", Name: "web-" + id, UID: types.UID("u" + id)},
 			Sandbox: "s" + id, Containers: []Container{{"main", "c" + id, "docker.io/library/busybox:latest"}},
 		}
 		pods = append(pods, p)
@@ -138,8 +138,8 @@ func removeAll(b *testing.B, dir string) {
 		}
 		return nil
 	})
-	for i := len(dirs) - 1; i >= 0; i-- {
-		if err := os.Remove(dirs[i]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	for _, dir := range slices.Backward(dirs) {
+		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			b.Errorf("left behind: %v", err)
 		}
 	}

@@ -129,7 +129,7 @@ func (c *Collector) readPods(r *cgroup.Reader, all bool) ([]podUsage, error) {
 func (c *Collector) readPod(r *cgroup.Reader, p Pod, all bool) (*podUsage, error) {
 	version := p.Object.ResourceVersion
 	path := c.Cgroups.PodPath(p.Object.UID, container.QOS(p.Object))
-	one := &podUsage{Pod: p, measured: measured{setting: c.settings.get(path, version)}}
+	one := &podUsage{Pod: p, setting: c.settings.get(path, version)}
 	if err := one.readFrom(r, path, all); err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func (c *Collector) readPod(r *cgroup.Reader, p Pod, all bool) (*podUsage, error
 		one.usage.Created = at.Time
 	}
 	for _, m := range p.Containers {
-		u := containerUsage{Container: m, measured: measured{setting: c.settings.get(m.ID, version)}}
+		u := containerUsage{Container: m, setting: c.settings.get(m.ID, version)}
 		if err := u.read(r, one, all); errors.Is(err, fs.ErrNotExist) {
 			continue
 		} else if err != nil {
@@ -149,7 +149,7 @@ func (c *Collector) readPod(r *cgroup.Reader, p Pod, all bool) (*podUsage, error
 	if !all {
 		return one, nil
 	}
-	sandbox := &containerUsage{Container: Container{ID: p.Sandbox, Image: c.SandboxImage}, measured: measured{setting: c.settings.get(p.Sandbox, version)}}
+	sandbox := &containerUsage{ID: p.Sandbox, Image: c.SandboxImage, setting: c.settings.get(p.Sandbox, version)}
 	if err := sandbox.read(r, one, all); err == nil {
 		sandbox.usage.Created = p.SandboxCreated
 		one.sandbox = sandbox

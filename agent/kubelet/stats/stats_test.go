@@ -12,7 +12,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"skiff/agent/kubelet/cgroup"
@@ -44,7 +43,7 @@ func newBox(t *testing.T) *box {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "web", UID: "u1"}}
+	pod := &corev1.Pod{Namespace: "ns", Name: "web", UID: "u1"}
 	b.Collector = &Collector{
 		NodeName: "n1", Dir: root, Runtime: runtime{}, Cgroups: cgroups, SandboxImage: "pause",
 		Pods: func() []Pod {

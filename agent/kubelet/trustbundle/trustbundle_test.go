@@ -19,7 +19,7 @@ import (
 )
 
 func bundle(name, signer, color string, anchors ...string) *certificatesv1.ClusterTrustBundle {
-	b := &certificatesv1.ClusterTrustBundle{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"color": color}}}
+	b := &certificatesv1.ClusterTrustBundle{Name: name, Labels: map[string]string{"color": color}}
 	b.Spec.SignerName = signer
 	for _, a := range anchors {
 		b.Spec.TrustBundle += "a comment\n" + string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte(a)}))

@@ -56,7 +56,7 @@ func (s *squashed) Setattr(context.Context, fs.FileHandle, *fuse.SetAttrIn, *fus
 func TestSubPathWithoutRoot(t *testing.T) {
 	dir := t.TempDir()
 	root := &squashed{}
-	server, err := fs.Mount(dir, root, &fs.Options{MountOptions: fuse.MountOptions{DirectMountStrict: true, AllowOther: true, FsName: "skiff-squash"}})
+	server, err := fs.Mount(dir, root, &fs.Options{DirectMountStrict: true, AllowOther: true, FsName: "skiff-squash"})
 	if err != nil {
 		t.Skipf("cannot mount a FUSE file system (needs root and /dev/fuse): %v", err)
 	}

@@ -65,7 +65,7 @@ func groupPod(uid string) *corev1.Pod {
 	pod := &corev1.Pod{Spec: corev1.PodSpec{
 		SecurityContext: &corev1.PodSecurityContext{FSGroup: new(int64(os.Getgid()))},
 		Containers:      []corev1.Container{{Name: "main", VolumeMounts: []corev1.VolumeMount{{Name: "v"}}}},
-		Volumes:         []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{}}}},
+		Volumes:         []corev1.Volume{{Name: "v", PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{}}},
 	}}
 	pod.UID = types.UID(uid)
 	return pod

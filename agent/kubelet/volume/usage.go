@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	statsapi "k8s.io/kubelet/pkg/apis/stats/v1alpha1"
-	"k8s.io/utils/ptr"
 )
 
 // usageTimeout limits how long one volume may take, because a file server may not answer.
@@ -66,8 +65,8 @@ func fsUsage(path string) (statsapi.FsStats, error) {
 	}
 	block := uint64(st.Bsize)
 	return statsapi.FsStats{
-		Time: metav1.Now(), CapacityBytes: ptr.To(st.Blocks * block), AvailableBytes: ptr.To(st.Bavail * block), UsedBytes: ptr.To((st.Blocks - st.Bfree) * block),
-		Inodes: ptr.To(st.Files), InodesFree: ptr.To(st.Ffree), InodesUsed: ptr.To(st.Files - st.Ffree),
+		Time: metav1.Now(), CapacityBytes: new(st.Blocks * block), AvailableBytes: new(st.Bavail * block), UsedBytes: new((st.Blocks - st.Bfree) * block),
+		Inodes: new(st.Files), InodesFree: new(st.Ffree), InodesUsed: new(st.Files - st.Ffree),
 	}, nil
 }
 
@@ -78,5 +77,5 @@ func deviceUsage(path string) (statsapi.FsStats, error) {
 	}
 	defer f.Close()
 	size, err := f.Seek(0, io.SeekEnd)
-	return statsapi.FsStats{Time: metav1.Now(), CapacityBytes: ptr.To(uint64(size))}, err
+	return statsapi.FsStats{Time: metav1.Now(), CapacityBytes: new(uint64(size))}, err
 }

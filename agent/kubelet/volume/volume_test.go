@@ -16,7 +16,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/yaml"
 
@@ -95,7 +94,7 @@ func manager(t *testing.T, src source) (*volume.Manager, string, *volumetest.Mou
 // podOf returns a pod whose first container mounts all volumes, unless it has some already.
 func podOf(t *testing.T, text string) *corev1.Pod {
 	t.Helper()
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", Namespace: "ns", UID: "u1", Labels: map[string]string{"app": "web"}}}
+	pod := &corev1.Pod{Name: "p", Namespace: "ns", UID: "u1", Labels: map[string]string{"app": "web"}}
 	if err := yaml.UnmarshalStrict([]byte(text), &pod.Spec); err != nil {
 		t.Fatal(err)
 	}
@@ -274,7 +273,7 @@ func TestUnusedVolume(t *testing.T) {
 	if _, err := m.SetUp(t.Context(), pod, nil); err != nil {
 		t.Error(err)
 	}
-	pod.Spec.EphemeralContainers = []corev1.EphemeralContainer{{EphemeralContainerCommon: corev1.EphemeralContainerCommon{VolumeMounts: []corev1.VolumeMount{{Name: "v"}}}}}
+	pod.Spec.EphemeralContainers = []corev1.EphemeralContainer{{VolumeMounts: []corev1.VolumeMount{{Name: "v"}}}}
 	if !m.MustUpdate(pod) {
 		t.Error("volumes for the ephemeral container are not set up")
 	}

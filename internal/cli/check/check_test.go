@@ -194,7 +194,7 @@ func TestOtherPods(t *testing.T) {
 		b := newBox(t)
 		b.Node = true
 		b.Ranges["cluster-cidr"] = []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16")}
-		bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "skiff-0123abcd"}}
+		bridge := &netlink.Bridge{Name: "skiff-0123abcd"}
 		address, err := netlink.ParseAddr("10.42.0.1/24")
 		if err != nil {
 			t.Fatal(err)
@@ -205,7 +205,7 @@ func TestOtherPods(t *testing.T) {
 		if r := b.others(t.Context()); r.Verdict == Fail {
 			t.Errorf("a bridge without pods: %+v", r)
 		}
-		if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "skv0", MasterIndex: bridge.Index}, PeerName: "peer"}); err != nil {
+		if err := netlink.LinkAdd(&netlink.Veth{Name: "skv0", MasterIndex: bridge.Index, PeerName: "peer"}); err != nil {
 			t.Fatal(err)
 		}
 		if r := b.others(t.Context()); r.Verdict != Fail || !strings.Contains(r.Do, "skiff killall --data-dir") {
@@ -257,7 +257,7 @@ func inNetwork(t *testing.T, f func()) {
 		t.Skip("needs root")
 	}
 	err := inScratchNamespace(func() error {
-		link := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "lan0"}}
+		link := &netlink.Bridge{Name: "lan0"}
 		address, err := netlink.ParseAddr("192.0.2.1/24")
 		if err != nil {
 			return err

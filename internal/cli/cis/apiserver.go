@@ -110,7 +110,7 @@ func noFlag(name string) look {
 }
 
 func externalIPs(ctx context.Context, t *Target) finding {
-	s := &corev1.Service{ObjectMeta: metav1.ObjectMeta{GenerateName: "cis-"}, Spec: corev1.ServiceSpec{
+	s := &corev1.Service{GenerateName: "cis-", Spec: corev1.ServiceSpec{
 		Ports: []corev1.ServicePort{{Port: 80}}, ExternalIPs: []string{"192.0.2.1"},
 	}}
 	_, err := t.Client.CoreV1().Services(metav1.NamespaceDefault).Create(ctx, s, dryRun())

@@ -73,11 +73,11 @@ func TestFiles(t *testing.T) {
 // target returns a cluster with some objects, without a server.
 func target(t *testing.T) *Target {
 	role := func(name string, r rbacv1.PolicyRule) *rbacv1.ClusterRole {
-		return &rbacv1.ClusterRole{ObjectMeta: metav1.ObjectMeta{Name: name}, Rules: []rbacv1.PolicyRule{r}}
+		return &rbacv1.ClusterRole{Name: name, Rules: []rbacv1.PolicyRule{r}}
 	}
 	bind := func(role, kind, name string) *rbacv1.ClusterRoleBinding {
 		return &rbacv1.ClusterRoleBinding{
-			ObjectMeta: metav1.ObjectMeta{Name: role + "-" + name}, RoleRef: rbacv1.RoleRef{Kind: "ClusterRole", Name: role}, Subjects: []rbacv1.Subject{{Kind: kind, Name: name}},
+			Name: role + "-" + name, RoleRef: rbacv1.RoleRef{Kind: "ClusterRole", Name: role}, Subjects: []rbacv1.Subject{{Kind: kind, Name: name}},
 		}
 	}
 	tgt := &Target{DataDir: t.TempDir(), Client: fake.NewClientset(
@@ -85,8 +85,8 @@ func target(t *testing.T) *Target {
 		role("named", rbacv1.PolicyRule{Verbs: []string{"get"}, APIGroups: []string{""}, Resources: []string{"secrets"}, ResourceNames: []string{"one"}}),
 		role("all", rbacv1.PolicyRule{Verbs: []string{"*"}, APIGroups: []string{"*"}, Resources: []string{"*"}}),
 		bind("reader", "User", "alice"), bind("named", "User", "bob"), bind("all", "Group", "system:masters"),
-		&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "s"}, Data: map[string][]byte{"k": []byte("0123456789abcdef")}},
-		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "kube-root-ca.crt"}},
+		&corev1.Secret{Namespace: "a", Name: "s", Data: map[string][]byte{"k": []byte("0123456789abcdef")}},
+		&corev1.ConfigMap{Namespace: "default", Name: "kube-root-ca.crt"},
 	)}
 	tgt.Open(t.Context())
 	tgt.settings = func() (config.Settings, error) {
@@ -148,7 +148,7 @@ func TestRootCA(t *testing.T) {
 	}{{own, Pass}, {other + own, Pass}, {other, Fail}, {"", Fail}} {
 		tgt := target(t)
 		tgt.Config = &rest.Config{Host: api.URL}
-		cm := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "kube-root-ca.crt"}, Data: map[string]string{"ca.crt": tt.trusted}}
+		cm := &corev1.ConfigMap{Namespace: "default", Name: "kube-root-ca.crt", Data: map[string]string{"ca.crt": tt.trusted}}
 		if _, err := tgt.Client.CoreV1().ConfigMaps("default").Update(t.Context(), cm, metav1.UpdateOptions{}); err != nil {
 			t.Fatal(err)
 		}

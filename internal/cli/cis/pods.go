@@ -6,17 +6,16 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 )
 
 var podSecurity = []control{
 	{"5.2.1", "a policy controls which pods may run", plugin("PodSecurity", "")},
-	{"5.2.2", "privileged containers", admits(func(p *corev1.PodSpec, c *corev1.SecurityContext) { c.Privileged = ptr.To(true) })},
+	{"5.2.2", "privileged containers", admits(func(p *corev1.PodSpec, c *corev1.SecurityContext) { c.Privileged = new(true) })},
 	{"5.2.3", "pods that see the host's processes", admits(func(p *corev1.PodSpec, _ *corev1.SecurityContext) { p.HostPID = true })},
 	{"5.2.4", "pods that share the host's IPC", admits(func(p *corev1.PodSpec, _ *corev1.SecurityContext) { p.HostIPC = true })},
 	{"5.2.5", "pods in the host's network", admits(func(p *corev1.PodSpec, _ *corev1.SecurityContext) { p.HostNetwork = true })},
-	{"5.2.6", "containers that may gain privileges", admits(func(_ *corev1.PodSpec, c *corev1.SecurityContext) { c.AllowPrivilegeEscalation = ptr.To(true) })},
+	{"5.2.6", "containers that may gain privileges", admits(func(_ *corev1.PodSpec, c *corev1.SecurityContext) { c.AllowPrivilegeEscalation = new(true) })},
 	{"5.2.7", "containers that run as root", admits(func(_ *corev1.PodSpec, c *corev1.SecurityContext) {
 		c.RunAsUser, c.RunAsNonRoot = ptr.To[int64](0), nil
 	})},
@@ -26,7 +25,7 @@ var podSecurity = []control{
 	{"5.2.9", "containers with capabilities", admits(func(_ *corev1.PodSpec, c *corev1.SecurityContext) { c.Capabilities = nil })},
 	{"5.2.10", "Windows host processes", absent("there are no Windows nodes")},
 	{"5.2.11", "host path volumes", admits(func(p *corev1.PodSpec, _ *corev1.SecurityContext) {
-		p.Volumes = []corev1.Volume{{Name: "host", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: "/"}}}}
+		p.Volumes = []corev1.Volume{{Name: "host", HostPath: &corev1.HostPathVolumeSource{Path: "/"}}}
 	})},
 	{"5.2.12", "host ports", admits(func(p *corev1.PodSpec, _ *corev1.SecurityContext) {
 		p.Containers[0].Ports = []corev1.ContainerPort{{ContainerPort: 80, HostPort: 80}}
@@ -64,11 +63,11 @@ func admits(worse func(*corev1.PodSpec, *corev1.SecurityContext)) look {
 
 func modestPod(worse func(*corev1.PodSpec, *corev1.SecurityContext)) *corev1.Pod {
 	c := &corev1.SecurityContext{
-		AllowPrivilegeEscalation: ptr.To(false), RunAsNonRoot: ptr.To(true), RunAsUser: ptr.To[int64](1000),
+		AllowPrivilegeEscalation: new(false), RunAsNonRoot: new(true), RunAsUser: ptr.To[int64](1000),
 		Capabilities:   &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
 		SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 	}
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{GenerateName: "cis-"}, Spec: corev1.PodSpec{
+	p := &corev1.Pod{GenerateName: "cis-", Spec: corev1.PodSpec{
 		Containers: []corev1.Container{{Name: "c", Image: "cis", SecurityContext: c}},
 	}}
 	worse(&p.Spec, c)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -54,9 +55,9 @@ func undo(ctx context.Context, steps []step, show Progress) error {
 	defer cancel()
 	done := show.Begin("undo the changes")
 	var errs []error
-	for i := len(steps) - 1; i >= 0; i-- {
-		if steps[i].undo != nil {
-			errs = append(errs, steps[i].undo(ctx))
+	for _, step := range slices.Backward(steps) {
+		if step.undo != nil {
+			errs = append(errs, step.undo(ctx))
 		}
 	}
 	err := errors.Join(errs...)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -144,21 +145,22 @@ func (r *Report) Write(w io.Writer, now time.Time) error {
 
 // writeProblems writes each problem above what to do about it, because both can be long.
 func (r *Report) writeProblems(w io.Writer, now time.Time) error {
-	text := count(len(r.Problems), "problem") + ":\n"
+	var text strings.Builder
+	text.WriteString(count(len(r.Problems), "problem") + ":\n")
 	for i, p := range r.Problems {
 		if i == maxProblems && !r.All {
-			text += fmt.Sprintf("  and %d more: skiff status --all\n", len(r.Problems)-i)
+			text.WriteString(fmt.Sprintf("  and %d more: skiff status --all\n", len(r.Problems)-i))
 			break
 		}
-		text += r.describe(p, "  ")
+		text.WriteString(r.describe(p, "  "))
 		if !p.Since.IsZero() {
-			text += fmt.Sprintf("    (%s, %s, for %s%s)\n", p.Name, p.Severity, duration.HumanDuration(max(now.Sub(p.Since), 0)), extent(p))
+			text.WriteString(fmt.Sprintf("    (%s, %s, for %s%s)\n", p.Name, p.Severity, duration.HumanDuration(max(now.Sub(p.Since), 0)), extent(p)))
 		}
 		for _, s := range p.Symptoms {
-			text += r.describe(s, "    - ")
+			text.WriteString(r.describe(s, "    - "))
 		}
 	}
-	_, err := io.WriteString(w, printable.Text(text+handover.FormatLines(r.ToMove)))
+	_, err := io.WriteString(w, printable.Text(text.String()+handover.FormatLines(r.ToMove)))
 	return err
 }
 

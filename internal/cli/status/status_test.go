@@ -54,7 +54,7 @@ func api(t *testing.T, objects map[string]any) kubernetes.Interface {
 func running(role datadir.Role) Instance {
 	return Instance{
 		Marker: &datadir.Marker{Role: role, Node: "box"}, Running: true, Log: "journalctl -u skiff",
-		State: &runstate.State{Phase: runstate.Ready, Role: role, Version: "v0.1.0", Since: now.Add(-72 * time.Hour), Summary: runstate.Summary{URL: "https://192.0.2.1:6443", Node: "box"}},
+		State: &runstate.State{Phase: runstate.Ready, Role: role, Version: "v0.1.0", Since: now.Add(-72 * time.Hour), URL: "https://192.0.2.1:6443", Node: "box"},
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest/fake"
 )
@@ -91,7 +90,7 @@ func TestWriteObject(t *testing.T) {
 // TestManySecrets checks that a tenant's Secrets neither take all memory, nor keep those of others from being found.
 func TestManySecrets(t *testing.T) {
 	secret := func(namespace, value string) corev1.Secret {
-		return corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace}, Data: map[string][]byte{"key": []byte(value)}}
+		return corev1.Secret{Namespace: namespace, Data: map[string][]byte{"key": []byte(value)}}
 	}
 	flood := slices.Repeat([]corev1.Secret{secret("flood", strings.Repeat("12345678\n", maxSecret/9))}, 200)
 	list, _ := json.Marshal(corev1.SecretList{Items: append(flood, secret("victim", "a-password"))})

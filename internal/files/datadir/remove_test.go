@@ -76,7 +76,7 @@ func remove(t *testing.T, dir string) {
 // TestRemove checks that Remove deletes all that Skiff has made, and nothing else.
 func TestRemove(t *testing.T) {
 	inEachFolder := []string{"photos/a", "lost+found/"}
-	for _, folder := range strings.Fields("agent audit backups bin bin/202601011200 cni/net.d containerd images kubelet logs logs/pods manifests pki pods/holiday releases/v1.0.0 static static-pods store volumes") {
+	for folder := range strings.FieldsSeq("agent audit backups bin bin/202601011200 cni/net.d containerd images kubelet logs logs/pods manifests pki pods/holiday releases/v1.0.0 static static-pods store volumes") {
 		inEachFolder = append(inEachFolder, folder+"/mine")
 	}
 	for name, tc := range map[string]struct{ before, after []string }{

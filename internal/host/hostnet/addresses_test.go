@@ -36,7 +36,7 @@ func (b box) must(err error) {
 // cable adds a link that is up. If it is plugged in, its other end is up, too.
 func (b box) cable(name string, plugged bool) netlink.Link {
 	b.Helper()
-	b.must(netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name}, PeerName: name + "-far"}))
+	b.must(netlink.LinkAdd(&netlink.Veth{Name: name, PeerName: name + "-far"}))
 	link, err := netlink.LinkByName(name)
 	b.must(err)
 	b.must(netlink.LinkSetUp(link))
@@ -92,7 +92,7 @@ func (b box) found(last string) string {
 }
 
 func addrs(s string) (list []netip.Addr) {
-	for _, f := range strings.Fields(s) {
+	for f := range strings.FieldsSeq(s) {
 		list = append(list, netip.MustParseAddr(f))
 	}
 	return list

@@ -14,7 +14,7 @@ import (
 
 func link(t *testing.T, name, address string) netlink.Link {
 	t.Helper()
-	if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name}, PeerName: "x" + name}); err != nil {
+	if err := netlink.LinkAdd(&netlink.Veth{Name: name, PeerName: "x" + name}); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range []string{name, "x" + name} {

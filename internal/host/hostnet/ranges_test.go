@@ -16,7 +16,7 @@ func addLinks(t *testing.T, links map[string]string) {
 	t.Helper()
 	netnstest.Enter(t)
 	for name, address := range links {
-		link := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}}
+		link := &netlink.Bridge{Name: name}
 		a, err := netlink.ParseAddr(address)
 		if err != nil {
 			t.Fatal(err)

@@ -18,11 +18,11 @@ const (
 // and no timeout; the caller's context limits a request.
 func InProcess(h http.Handler, u user.Info) *rest.Config {
 	return &rest.Config{
-		Host:          "http://skiff",
-		Transport:     NewTransport(h, u),
-		QPS:           -1,
-		UserAgent:     userAgent,
-		ContentConfig: rest.ContentConfig{ContentType: protobuf, AcceptContentTypes: protobufOrJSON},
+		Host:        "http://skiff",
+		Transport:   NewTransport(h, u),
+		QPS:         -1,
+		UserAgent:   userAgent,
+		ContentType: protobuf, AcceptContentTypes: protobufOrJSON,
 	}
 }
 
@@ -41,6 +41,6 @@ func Remote(host string, tls rest.TLSClientConfig) *rest.Config {
 		TLSClientConfig: tls,
 		QPS:             -1,
 		UserAgent:       userAgent,
-		ContentConfig:   rest.ContentConfig{ContentType: protobuf, AcceptContentTypes: protobufOrJSON},
+		ContentType:     protobuf, AcceptContentTypes: protobufOrJSON,
 	}
 }

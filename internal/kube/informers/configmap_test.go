@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
@@ -15,7 +14,7 @@ import (
 // TestConfigMapInformer checks that the informer only requests one config map.
 func TestConfigMapInformer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := fake.NewClientset(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "one"}})
+		clients := fake.NewClientset(&corev1.ConfigMap{Namespace: "ns", Name: "one"})
 		informer := informers.NewConfigMap(clients, "ns", "one")
 		go informer.RunWithContext(t.Context())
 		synctest.Wait()

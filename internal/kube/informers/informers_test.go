@@ -19,8 +19,8 @@ func TestFactory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		managed := []metav1.ManagedFieldsEntry{{Manager: "kubectl"}}
 		client := fake.NewClientset(
-			&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "one", ManagedFields: managed}},
-			&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n"}},
+			&corev1.Pod{Namespace: "ns", Name: "one", ManagedFields: managed},
+			&corev1.Node{Name: "n"},
 		)
 		transformed := 0
 		f := informers.New(client, informers.Options{Transform: func(obj any) (any, error) { transformed++; return obj, nil }})

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
@@ -28,7 +27,7 @@ func TestSync(t *testing.T) {
 			t.Fatalf("%s: open is %t, the problems are %v", when, port.isOpen(), got)
 		}
 	}
-	svc := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "coredns"}, Spec: corev1.ServiceSpec{
+	svc := &corev1.Service{Namespace: "kube-system", Name: "coredns", Spec: corev1.ServiceSpec{
 		ClusterIP: "None", Selector: map[string]string{"k8s-app": "kube-dns"}, Ports: []corev1.ServicePort{{Protocol: "TCP", TargetPort: intstr.FromInt32(9153)}},
 	}}
 

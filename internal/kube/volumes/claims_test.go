@@ -5,19 +5,18 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"skiff/internal/kube/volumes"
 )
 
 func TestUses(t *testing.T) {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "app", UID: "1"}}
+	pod := &corev1.Pod{Namespace: "a", Name: "app", UID: "1"}
 	pod.Spec.Volumes = []corev1.Volume{
 		{Name: "none"},
-		{Name: "data", VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}},
-		{Name: "tmp", VolumeSource: corev1.VolumeSource{Ephemeral: &corev1.EphemeralVolumeSource{}}},
+		{Name: "data", PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}},
+		{Name: "tmp", Ephemeral: &corev1.EphemeralVolumeSource{}},
 	}
-	owner := []metav1.OwnerReference{{UID: "1", Controller: ptr.To(true)}}
+	owner := []metav1.OwnerReference{{UID: "1", Controller: new(true)}}
 	for name, tc := range map[string]struct {
 		claim metav1.ObjectMeta
 		want  bool

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
 	"skiff/internal/kube/informers"
@@ -25,7 +24,7 @@ func TestIndex(t *testing.T) {
 		"free": {StorageClassName: "fast"}, "other": {StorageClassName: "slow"}, "classless": {},
 		"taken": {StorageClassName: "fast", ClaimRef: &corev1.ObjectReference{Namespace: "a", Name: "data"}},
 	} {
-		if err := ix.Add(&corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}); err != nil {
+		if err := ix.Add(&corev1.PersistentVolume{Name: name, Spec: spec}); err != nil {
 			t.Fatal(err)
 		}
 	}

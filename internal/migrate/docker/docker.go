@@ -141,7 +141,7 @@ func (m *Move) copyAll(ctx context.Context, p *Plan) error {
 			return fmt.Errorf("copy image %s: %w", i.name, err)
 		}
 	}
-	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: r.Namespace, Labels: map[string]string{compose.NamespaceLabel: "true"}}}
+	namespace := &corev1.Namespace{Name: r.Namespace, Labels: map[string]string{compose.NamespaceLabel: "true"}}
 	if _, err := m.Box.Client.CoreV1().Namespaces().Create(ctx, namespace, metav1.CreateOptions{}); err != nil && !apierrors.IsAlreadyExists(err) {
 		return err
 	}
@@ -262,7 +262,7 @@ func (m *Move) checkReady(ctx context.Context, result *compose.Result) error {
 		switch {
 		case !slices.ContainsFunc(m.Record.Containers, func(c Container) bool { return c.Service == s.Name && c.Ready }):
 		case s.Kind == "Deployment":
-			deployments = append(deployments, objects.Workload{Ref: objects.Ref{Group: "apps", Resource: "deployments", Namespace: ns, Name: s.Object}, Ready: 1})
+			deployments = append(deployments, objects.Workload{Group: "apps", Resource: "deployments", Namespace: ns, Name: s.Object, Ready: 1})
 		case s.Kind == "Job":
 			if job, err := client.BatchV1().Jobs(ns).Get(ctx, s.Object, metav1.GetOptions{}); err != nil || job.Status.Succeeded+ptr.Deref(job.Status.Ready, 0) == 0 {
 				return intake.Pendingf("service %s has not started", s.Name)

@@ -136,7 +136,7 @@ func (p *planner) planVolume(ctx context.Context, name string, place compose.Vol
 	}
 	if claims[place.Claim] == nil { // an external volume
 		claims[place.Claim] = &corev1.PersistentVolumeClaim{
-			ObjectMeta: metav1.ObjectMeta{Name: place.Claim},
+			Name: place.Claim,
 			Spec: corev1.PersistentVolumeClaimSpec{
 				AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
 				Resources:   corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("100Gi")}},

@@ -95,7 +95,7 @@ func Freeze(ctx context.Context, client kubernetes.Interface, o Owner) error {
 func awaitEffect(ctx context.Context, client kubernetes.Interface) error {
 	limit, cancel := context.WithTimeout(ctx, effectTimeout)
 	defer cancel()
-	probe := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{GenerateName: Name + "-"}}
+	probe := &corev1.ConfigMap{GenerateName: Name + "-"}
 	for {
 		_, err := client.CoreV1().ConfigMaps(metav1.NamespacePublic).Create(ctx, probe, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 		switch {

@@ -50,10 +50,10 @@ func configuration(o Owner, served []metav1.APIGroup) *admissionv1.ValidatingWeb
 		{Key: "provider", Operator: metav1.LabelSelectorOpNotIn, Values: []string{"kubernetes"}},
 	}}
 	return &admissionv1.ValidatingWebhookConfiguration{
-		ObjectMeta: metav1.ObjectMeta{Name: Name, Annotations: map[string]string{
+		Name: Name, Annotations: map[string]string{
 			nodeAnnotation: o.Node, idAnnotation: o.ID,
 			"kubernetes.io/description": "This cluster is moving to Skiff. Without this object, k3s would start the applications that have moved a second time. `skiff migrate undo` on " + o.Node + " deletes it.",
-		}},
+		},
 		Webhooks: []admissionv1.ValidatingWebhook{applications, settings},
 	}
 }
@@ -61,12 +61,12 @@ func configuration(o Owner, served []metav1.APIGroup) *admissionv1.ValidatingWeb
 func webhook(what string, rules ...admissionv1.RuleWithOperations) admissionv1.ValidatingWebhook {
 	return admissionv1.ValidatingWebhook{
 		Name: what + "." + webhookDomain, Rules: rules,
-		ClientConfig:  admissionv1.WebhookClientConfig{URL: ptr.To("https://127.0.0.1:0/")}, // nothing can listen on this port
+		ClientConfig:  admissionv1.WebhookClientConfig{URL: new("https://127.0.0.1:0/")}, // nothing can listen on this port
 		FailurePolicy: ptr.To(admissionv1.Fail), SideEffects: ptr.To(admissionv1.SideEffectClassNone),
 		TimeoutSeconds: ptr.To[int32](1), AdmissionReviewVersions: []string{"v1"},
 	}
 }
 
 func rule(operations []admissionv1.OperationType, groups []string, resources ...string) admissionv1.RuleWithOperations {
-	return admissionv1.RuleWithOperations{Operations: operations, Rule: admissionv1.Rule{APIGroups: groups, APIVersions: []string{"*"}, Resources: resources}}
+	return admissionv1.RuleWithOperations{Operations: operations, APIGroups: groups, APIVersions: []string{"*"}, Resources: resources}
 }

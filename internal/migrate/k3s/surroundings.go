@@ -60,13 +60,13 @@ func (p *Plan) unit() {
 		dropIn = p.node.path("/etc/systemd/system/skiff-agent.service.d/k3s.conf")
 	}
 	stock := regexp.MustCompile(`^((network-online|network)\.target|firewall\.service| )+$|modprobe (br_netfilter|overlay)$|nm-cloud-setup`)
-	text := ""
+	var text strings.Builder
 	for _, d := range p.node.Service.directives {
 		switch {
 		case stock.MatchString(d.value):
 		case slices.Contains([]string{"After", "Wants", "Requires", "BindsTo", "RequiresMountsFor", "WantsMountsFor", "ConditionPathIsMountPoint", "AssertPathIsMountPoint"}, d.key) &&
 			!strings.Contains(d.value, "k3s"):
-			text += d.key + "=" + strings.ReplaceAll(d.value, "%", "%%") + "\n"
+			text.WriteString(d.key + "=" + strings.ReplaceAll(d.value, "%", "%%") + "\n")
 			p.begin(d.key+"="+d.value, d.file, 0)
 			p.say(Kept, "the same in "+dropIn)
 		case strings.HasPrefix(d.key, "Exec"):
@@ -75,8 +75,8 @@ func (p *Plan) unit() {
 			p.say(Lost, "Skiff's service does not run it; if you still need it, add it with `systemctl edit`")
 		}
 	}
-	if text != "" {
-		p.add(File{Kind: ServiceFile, From: p.node.Service.File, To: dropIn, Content: []byte("[Unit]\n" + text), Mode: 0o644})
+	if text.String() != "" {
+		p.add(File{Kind: ServiceFile, From: p.node.Service.File, To: dropIn, Content: []byte("[Unit]\n" + text.String()), Mode: 0o644})
 	}
 }
 

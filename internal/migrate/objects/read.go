@@ -48,8 +48,8 @@ const (
 )
 
 var (
-	definitions = resource{GroupVersionResource: schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}, kind: "CustomResourceDefinition"}
-	apiServices = resource{GroupVersionResource: schema.GroupVersionResource{Group: "apiregistration.k8s.io", Version: "v1", Resource: "apiservices"}, kind: "APIService"}
+	definitions = resource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions", kind: "CustomResourceDefinition"}
+	apiServices = resource{Group: "apiregistration.k8s.io", Version: "v1", Resource: "apiservices", kind: "APIService"}
 )
 
 // resource is something to list.
@@ -135,7 +135,7 @@ func (r *reader) discover(ctx context.Context) (found []resource, err error) {
 	found, aggregated := r.customResources(), r.aggregated()
 	for _, gv := range versions {
 		if aggregated[gv] {
-			r.Unread = append(r.Unread, Note{Ref: Ref{Group: apiServices.Group, Resource: apiServices.Resource, Name: gv.Version + "." + gv.Group}, Text: "its server keeps its objects itself"})
+			r.Unread = append(r.Unread, Note{Group: apiServices.Group, Resource: apiServices.Resource, Name: gv.Version + "." + gv.Group, Text: "its server keeps its objects itself"})
 			continue
 		}
 		var list metav1.APIResourceList
@@ -233,7 +233,7 @@ func (r *reader) read(ctx context.Context, res resource, namespace string) error
 	defer r.mu.Unlock()
 	switch {
 	case apierrors.IsForbidden(err) && len(r.Namespaces) > 0:
-		r.Unread = append(r.Unread, Note{Ref: Ref{Group: res.Group, Resource: res.Resource, Namespace: namespace}, Fate: Cannot, Text: "the user may not list them"})
+		r.Unread = append(r.Unread, Note{Group: res.Group, Resource: res.Resource, Namespace: namespace, Fate: Cannot, Text: "the user may not list them"})
 	case err != nil && strings.Contains(err.Error(), "conversion webhook"):
 		return fmt.Errorf("list %s: %w; start that webhook, or delete the CustomResourceDefinition if you no longer need its objects", res.GroupResource(), err)
 	case err != nil:
@@ -288,7 +288,7 @@ func (r *reader) list(ctx context.Context, res resource, namespace string, limit
 
 // object returns an item of a list. Those of built-in kinds lack their type.
 func (r resource) object(item []byte) (Object, error) {
-	o := Object{Ref: Ref{Group: r.Group, Resource: r.Resource}, Version: r.Version, Kind: r.kind, JSON: item}
+	o := Object{Group: r.Group, Resource: r.Resource, Version: r.Version, Kind: r.kind, JSON: item}
 	var partial metav1.PartialObjectMetadata
 	if err := o.Into(&partial); err != nil {
 		return o, err

@@ -117,8 +117,8 @@ func TestNotReady(t *testing.T) {
 	}
 	client := kubernetes.NewForConfigOrDie(serve(t, func(path string) string { return answers[path] }))
 	was := []objects.Workload{
-		{Ref: objects.Ref{Group: "apps", Resource: "deployments", Namespace: "a", Name: "web"}, Ready: 2, Nodes: []string{"one", "two"}},
-		{Ref: objects.Ref{Resource: "pods", Namespace: "a", Name: "bare"}, Ready: 1, Nodes: []string{"two"}},
+		{Group: "apps", Resource: "deployments", Namespace: "a", Name: "web", Ready: 2, Nodes: []string{"one", "two"}},
+		{Resource: "pods", Namespace: "a", Name: "bare", Ready: 1, Nodes: []string{"two"}},
 	}
 	notes, err := objects.NotReady(t.Context(), client, was)
 	if err != nil || len(notes) != 2 || notes[0].Text != "1 of 2 pods are ready: pod down waits with ErrImagePull (no route)" {

@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	storagehelpers "k8s.io/component-helpers/storage/volume"
@@ -78,7 +77,7 @@ func (p *planner) takeClaims() {
 
 // takeShare brings a volume that is not in the source's boxes. Deleting it here never deletes its data.
 func (p *planner) takeShare(o *item, pv *corev1.PersistentVolume) {
-	share := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: pv.Name, Labels: pv.Labels, UID: pv.UID}, Spec: pv.Spec}
+	share := &corev1.PersistentVolume{Name: pv.Name, Labels: pv.Labels, UID: pv.UID, Spec: pv.Spec}
 	share.Spec.PersistentVolumeSource = corev1.PersistentVolumeSource{NFS: pv.Spec.NFS}
 	share.Spec.ClaimRef, share.Spec.NodeAffinity = &corev1.ObjectReference{Namespace: o.Namespace, Name: o.Name}, nil
 	share.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
@@ -101,8 +100,8 @@ func (p *planner) takeData(o *item, was *corev1.PersistentVolumeClaim, pv *corev
 	}
 	v := &volume{
 		claim: &corev1.PersistentVolumeClaim{
-			ObjectMeta: metav1.ObjectMeta{Namespace: o.Namespace, Name: o.Name, Labels: was.Labels, Annotations: o.now.GetAnnotations()},
-			Spec:       corev1.PersistentVolumeClaimSpec{AccessModes: was.Spec.AccessModes, Resources: was.Spec.Resources, StorageClassName: &class},
+			Namespace: o.Namespace, Name: o.Name, Labels: was.Labels, Annotations: o.now.GetAnnotations(),
+			Spec: corev1.PersistentVolumeClaimSpec{AccessModes: was.Spec.AccessModes, Resources: was.Spec.Resources, StorageClassName: &class},
 		},
 		parent: p.Box.Parent(p.classes, class), uid: was.UID, retained: pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain,
 	}
@@ -132,7 +131,7 @@ func (p *planner) needClass(name string) {
 		return
 	}
 	p.classes[name] = &storagev1.StorageClass{
-		ObjectMeta:  metav1.ObjectMeta{Name: name, UID: types.UID("class-" + name)},
+		Name: name, UID: types.UID("class-" + name),
 		Provisioner: local.Provisioner, Parameters: local.Parameters, VolumeBindingMode: local.VolumeBindingMode, AllowVolumeExpansion: local.AllowVolumeExpansion,
 	}
 	p.items = append(p.items, itemOf(p.classes[name], "storage.k8s.io/v1", "StorageClass", "storageclasses"))

@@ -84,15 +84,14 @@ func userOf(pod *corev1.Pod, claim string) User {
 func (m *Move) readers(v *volume) (pods []*corev1.Pod) {
 	user := m.Record.Users[v.key()]
 	root := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: v.claim.Namespace, GenerateName: "skiff-reader-", Labels: map[string]string{readerLabel: "true", "sidecar.istio.io/inject": "false"}},
+		Namespace: v.claim.Namespace, GenerateName: "skiff-reader-", Labels: map[string]string{readerLabel: "true", "sidecar.istio.io/inject": "false"},
 		Spec: corev1.PodSpec{
 			NodeName: v.node, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}}, ImagePullSecrets: user.PullSecrets,
 			RestartPolicy: corev1.RestartPolicyNever, ActiveDeadlineSeconds: ptr.To[int64](readerLifetime), TerminationGracePeriodSeconds: ptr.To[int64](1),
-			AutomountServiceAccountToken: ptr.To(false), EnableServiceLinks: ptr.To(false),
+			AutomountServiceAccountToken: new(false), EnableServiceLinks: new(false),
 			SecurityContext: &corev1.PodSecurityContext{RunAsUser: ptr.To[int64](0), SupplementalGroups: user.Groups},
-			Volumes: []corev1.Volume{{Name: "volume", VolumeSource: corev1.VolumeSource{
-				PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: v.claim.Name, ReadOnly: true},
-			}}},
+			Volumes: []corev1.Volume{{Name: "volume",
+				PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: v.claim.Name, ReadOnly: true}}},
 			Containers: []corev1.Container{{
 				Name: "reader", Image: m.Image, ImagePullPolicy: corev1.PullIfNotPresent, Command: []string{"sleep", strconv.Itoa(readerLifetime)},
 				VolumeMounts: []corev1.VolumeMount{{Name: "volume", MountPath: "/volume", ReadOnly: true}},
@@ -101,11 +100,11 @@ func (m *Move) readers(v *volume) (pods []*corev1.Pod) {
 	}
 	restricted := root.DeepCopy()
 	restricted.Spec.SecurityContext = &corev1.PodSecurityContext{
-		RunAsUser: ptr.To(cmp.Or(ptr.Deref(user.UID, 0), 65534)), RunAsGroup: user.GID, SupplementalGroups: user.Groups, RunAsNonRoot: ptr.To(true),
+		RunAsUser: new(cmp.Or(ptr.Deref(user.UID, 0), 65534)), RunAsGroup: user.GID, SupplementalGroups: user.Groups, RunAsNonRoot: new(true),
 		SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 	}
 	restricted.Spec.Containers[0].SecurityContext = &corev1.SecurityContext{
-		AllowPrivilegeEscalation: ptr.To(false), ReadOnlyRootFilesystem: ptr.To(true), Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
+		AllowPrivilegeEscalation: new(false), ReadOnlyRootFilesystem: new(true), Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
 	}
 	for _, pod := range []*corev1.Pod{root, restricted} {
 		limited := pod.DeepCopy()

@@ -53,10 +53,10 @@ func workloadOwner(o metav1.Object) *metav1.OwnerReference {
 
 func (m *Move) newQuota(name string, scope corev1.ResourceQuotaScope) *corev1.ResourceQuota {
 	return &corev1.ResourceQuota{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{
+		Name: name, Annotations: map[string]string{
 			annotationMove:              m.Record.ID,
 			"kubernetes.io/description": "This namespace has moved to Skiff on " + m.Box.Node + ". `skiff migrate undo` there starts it here again.",
-		}},
+		},
 		Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{corev1.ResourcePods: resource.MustParse("0")}, Scopes: []corev1.ResourceQuotaScope{scope}},
 	}
 }
@@ -84,7 +84,7 @@ func (m *Move) fence(ctx context.Context, name string, scope corev1.ResourceQuot
 
 // probe tries to create a pod of a scope, in a dry run. It reports whether the source admits one, and whether a fence objects.
 func (m *Move) probe(ctx context.Context, ns string, scope corev1.ResourceQuotaScope) (admitted, fenced bool) {
-	for _, pod := range m.readers(&volume{claim: &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "none"}}}) {
+	for _, pod := range m.readers(&volume{claim: &corev1.PersistentVolumeClaim{Namespace: ns, Name: "none"}}) {
 		if scope == corev1.ResourceQuotaScopeNotTerminating {
 			pod.Spec.ActiveDeadlineSeconds = nil
 		}
@@ -197,7 +197,7 @@ func (m *Move) savePod(ctx context.Context, pod *corev1.Pod) error {
 	if err != nil {
 		return err
 	}
-	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "skiff-pod-" + string(pod.UID)}, Type: savedPod, Data: map[string][]byte{"pod.json": data}}
+	secret := &corev1.Secret{Name: "skiff-pod-" + string(pod.UID), Type: savedPod, Data: map[string][]byte{"pod.json": data}}
 	if _, err := m.Source.CoreV1().Secrets(pod.Namespace).Create(ctx, secret, metav1.CreateOptions{}); err != nil && !apierrors.IsAlreadyExists(err) {
 		return fmt.Errorf("save pod %s/%s in the source: %w", pod.Namespace, pod.Name, err)
 	}
@@ -302,8 +302,8 @@ func (m *Move) restorePod(ctx context.Context, was *corev1.Pod) error {
 		return nil // it was never deleted, or its operator was faster
 	}
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: was.Name, Labels: was.Labels, Annotations: was.Annotations, OwnerReferences: was.OwnerReferences},
-		Spec:       was.Spec,
+		Name: was.Name, Labels: was.Labels, Annotations: was.Annotations, OwnerReferences: was.OwnerReferences,
+		Spec: was.Spec,
 	}
 	pod.Spec.EphemeralContainers = nil
 	if _, err := pods.Create(ctx, pod, metav1.CreateOptions{}); err != nil {

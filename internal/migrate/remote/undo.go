@@ -84,7 +84,7 @@ func (m *Move) delete(ctx context.Context, e Entry) error {
 		if err != nil {
 			return err
 		}
-		options.Preconditions = &metav1.Preconditions{ResourceVersion: ptr.To(u.GetResourceVersion())}
+		options.Preconditions = &metav1.Preconditions{ResourceVersion: new(u.GetResourceVersion())}
 	}
 	return api.Delete(ctx, e.Name, options)
 }

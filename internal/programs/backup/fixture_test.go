@@ -97,9 +97,8 @@ func (f *fixture) run(task backupjob.Task) (backupjob.Result, error) {
 }
 
 func (f *fixture) tryBackup() (backupjob.Result, error) {
-	r, err := f.run(backupjob.Task{Dir: f.volume, TempDir: filepath.Dir(f.volume), Job: backupjob.Job{
-		Operation: backupjob.Backup, Tree: f.last.Tree, Settled: f.last.Summary.Start, MaxFreeze: time.Minute,
-	}})
+	r, err := f.run(backupjob.Task{Dir: f.volume, TempDir: filepath.Dir(f.volume),
+		Operation: backupjob.Backup, Tree: f.last.Tree, Settled: f.last.Summary.Start, MaxFreeze: time.Minute})
 	if err == nil {
 		s := restic.Snapshot{Time: time.Now(), Tree: r.Tree, Summary: r.Summary}
 		if err = f.repo.AddSnapshot(f.Context(), &s, f.last); err == nil {
@@ -120,7 +119,7 @@ func (f *fixture) backup() backupjob.Result {
 func (f *fixture) tryRestore(tree restic.ID, name string) (string, error) {
 	dir := filepath.Join(f.top, name)
 	f.must(os.MkdirAll(dir, 0o700))
-	_, err := f.run(backupjob.Task{Job: backupjob.Job{Operation: backupjob.Restore, Tree: tree}, Dir: dir, StateFile: dir + ".json"})
+	_, err := f.run(backupjob.Task{Operation: backupjob.Restore, Tree: tree, Dir: dir, StateFile: dir + ".json"})
 	return dir, err
 }
 
@@ -141,7 +140,7 @@ func (f *fixture) maintain() (restic.Health, error) {
 	for _, s := range list {
 		m.Trees = append(m.Trees, s.Tree)
 	}
-	r, err := f.run(backupjob.Task{Job: backupjob.Job{Operation: backupjob.Maintain, Maintenance: m}})
+	r, err := f.run(backupjob.Task{Operation: backupjob.Maintain, Maintenance: m})
 	return r.Health, err
 }
 

@@ -56,7 +56,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	if j.repo = (&restic.Repository{Store: session.Store(), Secrets: restic.Secrets{Key: j.Key}}); j.Repository != "" {
+	if j.repo = (&restic.Repository{Store: session.Store(), Key: j.Key}); j.Repository != "" {
 		j.repo.Store = objectstore.Directory{Path: j.Repository}
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)

@@ -133,7 +133,7 @@ const (
 // ConfigMap returns i as a ConfigMap.
 func (i Info) ConfigMap() *corev1.ConfigMap {
 	cm := &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: Name},
+		Namespace: Namespace, Name: Name,
 		Data: map[string]string{
 			keyClusterCIDRs:  texts.Join(i.ClusterCIDRs),
 			keyServiceCIDRs:  texts.Join(i.ServiceCIDRs),

@@ -86,7 +86,7 @@ func (p *parser) parseCustom() {
 
 func (p *parser) addServerBlock(key string, d directive) error {
 	s := scope{key: key}
-	for _, text := range strings.Fields(strings.ReplaceAll(strings.Join(d.words, " "), ",", " ")) {
+	for text := range strings.FieldsSeq(strings.ReplaceAll(strings.Join(d.words, " "), ",", " ")) {
 		zone, err := parseZone(strings.TrimSuffix(strings.TrimPrefix(text, "dns://"), ":53"))
 		if err != nil {
 			return fmt.Errorf("ignoring the block, because %q is not a domain on port 53", text)

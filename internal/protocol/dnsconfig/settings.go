@@ -76,7 +76,7 @@ type parser struct {
 // Parse parses the data of the ConfigMaps clusterinfo.DNSName and CustomName, and skips what is invalid. own are the
 // addresses of the cluster's DNS, which would cause a loop as upstream servers.
 func Parse(data, custom map[string]string, own []netip.Addr) (Settings, []Mistake) {
-	p := &parser{Settings: Settings{Hosts: map[string][]netip.Addr{}, Names: map[netip.Addr][]string{}}, own: own, custom: custom}
+	p := &parser{Hosts: map[string][]netip.Addr{}, Names: map[netip.Addr][]string{}, own: own, custom: custom}
 	keys := map[string]func(fields []string) []error{
 		"upstream": p.addUpstream, "stub-domains": p.addStub, "hosts": p.addHost,
 		"mdns": p.setMulticast, "lan-domains": p.addDomains, "lan-address": p.addAddresses, "lan-grants": p.addGrant,

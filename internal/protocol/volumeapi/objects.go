@@ -116,7 +116,7 @@ func Hostname(n *corev1.Node) string { return cmp.Or(n.Labels[corev1.LabelHostna
 // policy is Delete.
 func NewVolume(name string, claim *corev1.PersistentVolumeClaim, node *corev1.Node, path string) *corev1.PersistentVolume {
 	return &corev1.PersistentVolume{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{volume.AnnDynamicallyProvisioned: Provisioner}, Finalizers: []string{Finalizer}},
+		Name: name, Annotations: map[string]string{volume.AnnDynamicallyProvisioned: Provisioner}, Finalizers: []string{Finalizer},
 		Spec: corev1.PersistentVolumeSpec{
 			PersistentVolumeSource:        corev1.PersistentVolumeSource{Local: &corev1.LocalVolumeSource{Path: path}},
 			Capacity:                      corev1.ResourceList{corev1.ResourceStorage: *claim.Spec.Resources.Requests.Storage()},
@@ -155,7 +155,7 @@ func RecordOf(claim *corev1.PersistentVolumeClaim, v *corev1.PersistentVolume) (
 		if text, err := json.Marshal(r.Claim); err != nil || len(text) > maxRecordedClaim {
 			r.Claim.Labels, r.Claim.Annotations = nil, nil
 			r.Claim.Spec = corev1.PersistentVolumeClaimSpec{
-				AccessModes: slices.Compact(slices.Sorted(slices.Values(claim.Spec.AccessModes))), StorageClassName: ptr.To(volume.GetPersistentVolumeClaimClass(claim)),
+				AccessModes: slices.Compact(slices.Sorted(slices.Values(claim.Spec.AccessModes))), StorageClassName: new(volume.GetPersistentVolumeClaimClass(claim)),
 				Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *claim.Spec.Resources.Requests.Storage()}},
 			}
 		}

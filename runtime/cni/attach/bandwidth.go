@@ -38,7 +38,7 @@ func shape(link netlink.Link, bitsPerSecond uint64) error {
 	rate := max(bitsPerSecond/8, minBurst/4)
 	burst := uint32(max(rate/20, minBurst))
 	return netlink.QdiscAdd(&netlink.Tbf{
-		QdiscAttrs: netlink.QdiscAttrs{LinkIndex: link.Attrs().Index, Handle: netlink.MakeHandle(1, 0), Parent: netlink.HANDLE_ROOT},
-		Rate:       rate, Buffer: netlink.Xmittime(rate, burst), Limit: max(2*burst, 2*minQueue),
+		LinkIndex: link.Attrs().Index, Handle: netlink.MakeHandle(1, 0), Parent: netlink.HANDLE_ROOT,
+		Rate: rate, Buffer: netlink.Xmittime(rate, burst), Limit: max(2*burst, 2*minQueue),
 	})
 }

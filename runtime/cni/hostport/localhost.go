@@ -48,7 +48,7 @@ func (p *Ports) ensureLocalhostChains(conn *nftables.Conn) error {
 		priority   *nftables.ChainPriority
 	}{
 		{chainLocalhostOutput, chainFromLocalhost, nftables.ChainHookOutput, nftables.ChainPriorityRaw},
-		{chainLocalhostInput, chainToLocalhost, nftables.ChainHookInput, nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1)},
+		{chainLocalhostInput, chainToLocalhost, nftables.ChainHookInput, new(*nftables.ChainPriorityNATSource + 1)},
 	} {
 		conn.AddChain(&nftables.Chain{Name: c.next, Table: t})
 		base := conn.AddChain(&nftables.Chain{Name: c.name, Table: t, Type: nftables.ChainTypeFilter, Hooknum: c.hook, Priority: c.priority})

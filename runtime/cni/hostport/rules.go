@@ -35,7 +35,7 @@ func (p *Ports) ensureTable(conn *nftables.Conn) error {
 	t := conn.AddTable(p.table())
 	// Use a slightly lower priority value than the usual one, so that a host port takes precedence
 	// over a node port.
-	early := nftables.ChainPriorityRef(*nftables.ChainPriorityNATDest - 1)
+	early := new(*nftables.ChainPriorityNATDest - 1)
 	base := func(name string, kind nftables.ChainType, hook *nftables.ChainHook, prio *nftables.ChainPriority) *nftables.Chain {
 		return conn.AddChain(&nftables.Chain{Name: name, Table: t, Type: kind, Hooknum: hook, Priority: prio})
 	}

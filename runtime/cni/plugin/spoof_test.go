@@ -183,7 +183,7 @@ func TestNodesSendForTheirPods(t *testing.T) {
 	h.secure()
 	other := netnstest.New(t)
 	if err := h.ns.Do(func(ns.NetNS) error {
-		link := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "skt-overlay", Flags: net.FlagUp}, PeerName: "eth0", PeerNamespace: netlink.NsFd(int(other.Fd()))}
+		link := &netlink.Veth{Name: "skt-overlay", Flags: net.FlagUp, PeerName: "eth0", PeerNamespace: netlink.NsFd(int(other.Fd()))}
 		if err := netlink.LinkAdd(link); err != nil {
 			return err
 		}

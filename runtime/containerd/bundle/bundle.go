@@ -19,7 +19,6 @@ import (
 	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
-	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	runtimeapi "k8s.io/cri-api/pkg/apis/runtime/v1"
 
@@ -69,7 +68,7 @@ func New(names, wanted []string) (*Bundle, error) {
 // Write writes the archive. It fails if an image is missing for one of the platforms.
 func (b *Bundle) Write(ctx context.Context, w io.Writer) error {
 	a := &archive{tar: tar.NewWriter(w), written: map[digest.Digest]bool{}}
-	index := ocispec.Index{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageIndex}
+	index := ocispec.Index{SchemaVersion: 2, MediaType: ocispec.MediaTypeImageIndex}
 	for _, name := range b.Names {
 		root, err := b.add(ctx, a, name)
 		if err != nil {

@@ -39,7 +39,7 @@ func TestWrite(t *testing.T) {
 		config.OS, config.Architecture = "linux", arch
 		image = must(mutate.ConfigFile(image, config))
 		layers[arch] = must(image.Manifest()).Layers[0].Digest.Hex
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: config.Platform()}})
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Platform: config.Platform()})
 		images.Add(arch, image)
 	}
 	images.AddIndex("latest", index)

@@ -31,7 +31,7 @@ func Selector(text string) *metav1.LabelSelector {
 
 // Node returns a node with the given labels and its hostname label.
 func Node(name, labels string, change ...func(*corev1.Node)) *corev1.Node {
-	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: Labels(labels)}}
+	n := &corev1.Node{Name: name, Labels: Labels(labels)}
 	n.Labels[corev1.LabelHostname] = name
 	for _, f := range change {
 		f(n)
@@ -42,8 +42,8 @@ func Node(name, labels string, change ...func(*corev1.Node)) *corev1.Node {
 // Pod returns a pod in the namespace default, assigned to node unless that is empty.
 func Pod(name, node, labels string, change ...func(*corev1.Pod)) *corev1.Pod {
 	p := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default", UID: types.UID(name), Labels: Labels(labels)},
-		Spec:       corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{Name: "c", Image: "example.com/app:1"}}},
+		Name: name, Namespace: "default", UID: types.UID(name), Labels: Labels(labels),
+		Spec: corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{Name: "c", Image: "example.com/app:1"}}},
 	}
 	for _, f := range change {
 		f(p)

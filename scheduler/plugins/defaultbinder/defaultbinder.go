@@ -23,7 +23,7 @@ func (Plugin) Name() string { return "DefaultBinder" }
 // Bind implements framework.BindPlugin.
 func (p Plugin) Bind(ctx context.Context, _ *framework.CycleState, pod *framework.PodInfo, node string) *framework.Status {
 	return framework.AsStatus(p.client.CoreV1().Pods(pod.Pod.Namespace).Bind(ctx, &corev1.Binding{
-		ObjectMeta: metav1.ObjectMeta{Namespace: pod.Pod.Namespace, Name: pod.Pod.Name, UID: pod.Pod.UID},
-		Target:     corev1.ObjectReference{Kind: "Node", Name: node},
+		Namespace: pod.Pod.Namespace, Name: pod.Pod.Name, UID: pod.Pod.UID,
+		Target: corev1.ObjectReference{Kind: "Node", Name: node},
 	}, metav1.CreateOptions{}))
 }

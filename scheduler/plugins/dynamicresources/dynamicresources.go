@@ -45,7 +45,7 @@ type Plugin struct {
 
 // New returns the plugin. It requests no informers from the factory yet.
 func New(client kubernetes.Interface, factory informers.Factory, recorder Recorder) *Plugin {
-	return &Plugin{client: client, recorder: recorder, cluster: cluster{factory: factory, notify: func(framework.ClusterEvent) {}}}
+	return &Plugin{client: client, recorder: recorder, factory: factory, notify: func(framework.ClusterEvent) {}}
 }
 
 // Name implements framework.Plugin.

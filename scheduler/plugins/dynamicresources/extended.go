@@ -75,14 +75,12 @@ func extendedClaim(pod *corev1.Pod, classes framework.DeviceClasses, node *frame
 	}
 	slices.SortFunc(b.requests, func(a, b resourcev1.DeviceRequest) int { return cmp.Compare(a.Name, b.Name) })
 	return &resourcev1.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{
-			// Until the claim is created, its name is for messages, and its UID for claimCache.inFlight.
-			Name: "<extended-resources>", UID: pod.UID,
-			Namespace: pod.Namespace, GenerateName: pod.Name + "-extended-resources-", Finalizers: []string{resourcev1.Finalizer},
-			Annotations:     map[string]string{resourcev1.ExtendedResourceClaimAnnotation: "true"},
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID, Controller: new(true)}},
-		},
-		Spec: resourcev1.ResourceClaimSpec{Devices: resourcev1.DeviceClaim{Requests: b.requests}},
+		// Until the claim is created, its name is for messages, and its UID for claimCache.inFlight.
+		Name: "<extended-resources>", UID: pod.UID,
+		Namespace: pod.Namespace, GenerateName: pod.Name + "-extended-resources-", Finalizers: []string{resourcev1.Finalizer},
+		Annotations:     map[string]string{resourcev1.ExtendedResourceClaimAnnotation: "true"},
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID, Controller: new(true)}},
+		Spec:            resourcev1.ResourceClaimSpec{Devices: resourcev1.DeviceClaim{Requests: b.requests}},
 	}, b.mappings
 }
 

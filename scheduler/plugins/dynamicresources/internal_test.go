@@ -11,7 +11,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourcev1 "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/dynamic-resource-allocation/structured"
@@ -65,7 +64,7 @@ func TestTimeLimits(t *testing.T) {
 		search := func(c *cycle, namespace string, want time.Duration, code framework.Code) {
 			t.Helper()
 			begin := time.Now()
-			status := p.allocate(t.Context(), c, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: namespace}}, &corev1.Node{}, &plan{})
+			status := p.allocate(t.Context(), c, &corev1.Pod{Namespace: namespace}, &corev1.Node{}, &plan{})
 			if took := time.Since(begin); took != want || status.Code != code {
 				t.Errorf("got %v after %v, want code %v after %v", status, took, code, want)
 			}
@@ -82,7 +81,7 @@ func TestTimeLimits(t *testing.T) {
 
 func TestClaimCache(t *testing.T) {
 	claim := func(uid types.UID, version string, devices ...resourcev1.DeviceRequestAllocationResult) *resourcev1.ResourceClaim {
-		c := &resourcev1.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "n", Name: "c", UID: uid, ResourceVersion: version}}
+		c := &resourcev1.ResourceClaim{Namespace: "n", Name: "c", UID: uid, ResourceVersion: version}
 		c.Status.Allocation = &resourcev1.AllocationResult{Devices: resourcev1.DeviceAllocationResult{Results: devices}}
 		return c
 	}

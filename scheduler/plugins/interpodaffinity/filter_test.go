@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/client-go/tools/cache"
 
@@ -24,8 +23,8 @@ func plugin(t *testing.T) Plugin {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	factory := informers.New(fake.NewClientset(
-		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "default", Labels: test.Labels("team=a")}},
-		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "other", Labels: test.Labels("team=b")}},
+		&corev1.Namespace{Name: "default", Labels: test.Labels("team=a")},
+		&corev1.Namespace{Name: "other", Labels: test.Labels("team=b")},
 	), informers.Options{})
 	p := New(factory)
 	factory.Start(ctx)

@@ -42,10 +42,8 @@ func (p Plugin) reserves(want framework.HostPort) bool {
 
 // Filter implements framework.FilterPlugin.
 func (Plugin) Filter(_ context.Context, _ *framework.CycleState, pod *framework.PodInfo, node *framework.NodeInfo) *framework.Status {
-	for _, want := range pod.Ports {
-		if node.Ports.Conflicts(want) {
-			return framework.NewStatus(framework.Unschedulable, "node(s) didn't have free ports for the requested pod ports")
-		}
+	if slices.ContainsFunc(pod.Ports, node.Ports.Conflicts) {
+		return framework.NewStatus(framework.Unschedulable, "node(s) didn't have free ports for the requested pod ports")
 	}
 	return nil
 }

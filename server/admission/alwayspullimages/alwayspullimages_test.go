@@ -4,14 +4,13 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
 )
 
 func pod(images ...string) *corev1.Pod {
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "p"}}
+	p := &corev1.Pod{Namespace: "shop", Name: "p"}
 	for _, i := range images {
 		p.Spec.Containers = append(p.Spec.Containers, corev1.Container{Name: i, Image: i, ImagePullPolicy: corev1.PullIfNotPresent})
 	}
@@ -20,10 +19,10 @@ func pod(images ...string) *corev1.Pod {
 
 func TestAdmit(t *testing.T) {
 	debugged := pod("a")
-	debugged.Spec.EphemeralContainers = []corev1.EphemeralContainer{{EphemeralContainerCommon: corev1.EphemeralContainerCommon{Name: "d", Image: "d", ImagePullPolicy: corev1.PullNever}}}
+	debugged.Spec.EphemeralContainers = []corev1.EphemeralContainer{{Name: "d", Image: "d", ImagePullPolicy: corev1.PullNever}}
 	full := pod("a", "b")
 	full.Spec.InitContainers = pod("i").Spec.Containers
-	full.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{Image: &corev1.ImageVolumeSource{Reference: "v", PullPolicy: corev1.PullNever}}}}
+	full.Spec.Volumes = []corev1.Volume{{Name: "v", Image: &corev1.ImageVolumeSource{Reference: "v", PullPolicy: corev1.PullNever}}}
 	const always, not = "Always", "IfNotPresent"
 	for _, c := range []struct {
 		what, resource string

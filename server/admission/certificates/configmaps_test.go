@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/internal/kube/identity"
 	"skiff/server/admission"
@@ -32,7 +31,7 @@ func TestRecords(t *testing.T) {
 		{"kube-system", "cert-manager-controller", ConfigMapRestriction{nothing}, ""},
 		{"default", "skiff-node-key.box", ConfigMapRestriction{nothing}, ""},
 	} {
-		cm := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: tc.namespace, Name: tc.name}}
+		cm := &corev1.ConfigMap{Namespace: tc.namespace, Name: tc.name}
 		for _, op := range []admission.Operation{admission.Create, admission.Update, admission.Delete} {
 			a := at.Write(op, "configmaps", cm, cm, at.Bob())
 			at.Check(t, string(op)+" "+tc.name, tc.plugin.Validate(t.Context(), a), tc.want)
@@ -43,7 +42,7 @@ func TestRecords(t *testing.T) {
 // TestMigration checks that a controller may write a record again, but not change it.
 func TestMigration(t *testing.T) {
 	record := func(key string) *corev1.ConfigMap {
-		return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "skiff-node-key.box"}, Data: map[string]string{"key": key}}
+		return &corev1.ConfigMap{Namespace: "kube-system", Name: "skiff-node-key.box", Data: map[string]string{"key": key}}
 	}
 	for key, allowed := range map[string]bool{"old": true, "new": false} {
 		a := at.Write(admission.Update, "configmaps", record(key), record("old"), identity.Account("storage-version-migrator-controller"))

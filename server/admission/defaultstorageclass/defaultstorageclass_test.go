@@ -16,8 +16,8 @@ import (
 
 func TestAdmit(t *testing.T) {
 	class := func(name string, second int64, isDefault string) storagev1.StorageClass {
-		return storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: name, CreationTimestamp: metav1.NewTime(time.Unix(second, 0)),
-			Annotations: map[string]string{"storageclass.kubernetes.io/is-default-class": isDefault}}}
+		return storagev1.StorageClass{Name: name, CreationTimestamp: metav1.NewTime(time.Unix(second, 0)),
+			Annotations: map[string]string{"storageclass.kubernetes.io/is-default-class": isDefault}}
 	}
 	for name, tc := range map[string]struct {
 		classes []storagev1.StorageClass
@@ -28,8 +28,8 @@ func TestAdmit(t *testing.T) {
 		"default":        {[]storagev1.StorageClass{class("a", 1, "false"), class("b", 1, "true")}, nil, "b"},
 		"newest":         {[]storagev1.StorageClass{class("a", 1, "true"), class("b", 3, "true"), class("c", 2, "true")}, nil, "b"},
 		"same age":       {[]storagev1.StorageClass{class("b", 1, "true"), class("a", 1, "true")}, nil, "a"},
-		"named":          {[]storagev1.StorageClass{class("b", 1, "true")}, ptr.To("x"), "x"},
-		"none on demand": {[]storagev1.StorageClass{class("b", 1, "true")}, ptr.To(""), ""},
+		"named":          {[]storagev1.StorageClass{class("b", 1, "true")}, new("x"), "x"},
+		"none on demand": {[]storagev1.StorageClass{class("b", 1, "true")}, new(""), ""},
 	} {
 		p := New(func(context.Context) ([]storagev1.StorageClass, error) { return tc.classes, nil })
 		claim := &corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{StorageClassName: tc.have}}

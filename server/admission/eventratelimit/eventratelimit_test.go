@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	eventsv1 "k8s.io/api/events/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/utils/clock"
@@ -19,7 +18,7 @@ import (
 )
 
 func event(namespace, about string) runtime.Object {
-	return &corev1.Event{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "e"}, InvolvedObject: corev1.ObjectReference{Name: about}}
+	return &corev1.Event{Namespace: namespace, Name: "e", InvolvedObject: corev1.ObjectReference{Name: about}}
 }
 
 // accepted writes up to limit events until one is rejected. It returns the number of accepted ones.
@@ -40,7 +39,7 @@ func accepted(t *testing.T, p *Plugin, resource string, obj runtime.Object, u us
 func TestDefaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(nil, clock.RealClock{})
-		newer := &eventsv1.Event{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "e"}}
+		newer := &eventsv1.Event{Namespace: "a", Name: "e"}
 		system := &user.DefaultInfo{Name: "system:apiserver", Groups: []string{user.SystemPrivilegedGroup}}
 		for _, c := range []struct {
 			what, resource string
@@ -50,7 +49,7 @@ func TestDefaults(t *testing.T) {
 		}{
 			{"a tenant", "events", event("a", "x"), at.Bob(), 1000},
 			{"by the other group", "events.events.k8s.io", newer, at.Bob(), 0},
-			{"other kinds", "pods", &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "a"}}, at.Bob(), 3000},
+			{"other kinds", "pods", &corev1.Pod{Namespace: "a"}, at.Bob(), 3000},
 			{"another user, same namespace", "events", event("a", "x"), &user.DefaultInfo{Name: "eve"}, 0},
 			{"its node", "events", event("a", "x"), at.Node("n"), 2000},
 			{"another node", "events", event("a", "x"), at.Node("m"), 2000},

@@ -11,7 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/authentication/user"
 	corelisters "k8s.io/client-go/listers/core/v1"
-	"k8s.io/utils/ptr"
 
 	"skiff/internal/protocol/handover"
 	"skiff/server/admission"
@@ -19,13 +18,13 @@ import (
 )
 
 func node(name string, phase handover.Phase, plan string) *corev1.Node {
-	return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{handover.PhaseAnnotation: string(phase), handover.PlanAnnotation: plan}}}
+	return &corev1.Node{Name: name, Annotations: map[string]string{handover.PhaseAnnotation: string(phase), handover.PlanAnnotation: plan}}
 }
 
 // pod returns a pod whose controller has the UID owner.
 func pod(name, on, kind, owner string) *corev1.Pod {
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name, Labels: map[string]string{"pod-template-hash": owner[len(owner)-1:]}}}
-	p.Spec.NodeName, p.OwnerReferences = on, []metav1.OwnerReference{{Kind: kind, Name: owner, UID: types.UID(owner), Controller: ptr.To(true)}}
+	p := &corev1.Pod{Namespace: "shop", Name: name, Labels: map[string]string{"pod-template-hash": owner[len(owner)-1:]}}
+	p.Spec.NodeName, p.OwnerReferences = on, []metav1.OwnerReference{{Kind: kind, Name: owner, UID: types.UID(owner), Controller: new(true)}}
 	return p
 }
 
@@ -48,7 +47,7 @@ func TestPlugin(t *testing.T) {
 	)
 	p := New(at.Indexer(t, node("a", handover.Moved, `{"pods": {"Deployment shop/api": 1}}`), b), corelisters.NewPodLister(at.Indexer(t, web, db, moved)))
 	job := func(name string) *batchv1.Job {
-		return &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name}}
+		return &batchv1.Job{Namespace: "shop", Name: name}
 	}
 	create := func(p *corev1.Pod) *admission.Attributes { return at.Write(admission.Create, "pods", p, nil, at.Bob()) }
 	remove := func(p *corev1.Pod) *admission.Attributes { return at.Write(admission.Delete, "pods", nil, p, root) }

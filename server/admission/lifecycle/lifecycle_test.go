@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	corelisters "k8s.io/client-go/listers/core/v1"
@@ -19,7 +18,7 @@ import (
 )
 
 func namespace(name string, phase corev1.NamespacePhase) *corev1.Namespace {
-	return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: corev1.NamespaceStatus{Phase: phase}}
+	return &corev1.Namespace{Name: name, Status: corev1.NamespaceStatus{Phase: phase}}
 }
 
 func live(objects ...*corev1.Namespace) Getter {
@@ -35,7 +34,7 @@ func live(objects ...*corev1.Namespace) Getter {
 
 func TestAdmit(t *testing.T) {
 	in := func(ns string) runtime.Object {
-		return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "x"}}
+		return &corev1.ConfigMap{Namespace: ns, Name: "x"}
 	}
 	p := New(corelisters.NewNamespaceLister(at.Indexer(t, namespace("a", corev1.NamespaceActive), namespace("t", corev1.NamespaceTerminating))),
 		live(namespace("young", corev1.NamespaceActive)), testclock.NewFakeClock(time.Now()))
@@ -67,7 +66,7 @@ func TestAdmit(t *testing.T) {
 
 func TestTerminatingCause(t *testing.T) {
 	p := New(corelisters.NewNamespaceLister(at.Indexer(t, namespace("t", corev1.NamespaceTerminating))), live(), testclock.NewFakeClock(time.Now()))
-	err := p.Admit(t.Context(), at.Write(admission.Create, "configmaps", &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "t"}}, nil, at.Bob()))
+	err := p.Admit(t.Context(), at.Write(admission.Create, "configmaps", &corev1.ConfigMap{Namespace: "t"}, nil, at.Bob()))
 	if !apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
 		t.Errorf("the error has no NamespaceTerminating cause: %v", err)
 	}
@@ -78,7 +77,7 @@ func TestTerminatingCause(t *testing.T) {
 func TestAsksTheStoreAfterDelete(t *testing.T) {
 	clk := testclock.NewFakeClock(time.Now())
 	p := New(corelisters.NewNamespaceLister(at.Indexer(t, namespace("a", corev1.NamespaceActive))), live(namespace("a", corev1.NamespaceTerminating)), clk)
-	in := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "x"}}
+	in := &corev1.ConfigMap{Namespace: "a", Name: "x"}
 	create := func() error { return p.Admit(t.Context(), at.Write(admission.Create, "configmaps", in, nil, at.Bob())) }
 	at.Check(t, "before", create(), "")
 	at.Check(t, "delete", p.Admit(t.Context(), at.Write(admission.Delete, "namespaces", nil, namespace("a", ""), at.Bob())), "")
@@ -89,7 +88,7 @@ func TestAsksTheStoreAfterDelete(t *testing.T) {
 
 func TestStoreFails(t *testing.T) {
 	p := New(corelisters.NewNamespaceLister(at.Indexer(t)), func(context.Context, string) (*corev1.Namespace, error) { return nil, errors.New("no leader") }, testclock.NewFakeClock(time.Now()))
-	err := p.Admit(t.Context(), at.Write(admission.Create, "configmaps", &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "a"}}, nil, at.Bob()))
+	err := p.Admit(t.Context(), at.Write(admission.Create, "configmaps", &corev1.ConfigMap{Namespace: "a"}, nil, at.Bob()))
 	if !apierrors.IsInternalError(err) {
 		t.Errorf("got %v", err)
 	}

@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
 	"skiff/server/admission"
@@ -26,12 +25,12 @@ func list(kv ...string) corev1.ResourceList {
 func newPlugin(t *testing.T, items ...corev1.LimitRangeItem) *Plugin {
 	t.Helper()
 	return New(corelisters.NewLimitRangeLister(at.Indexer(t, &corev1.LimitRange{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "limits"}, Spec: corev1.LimitRangeSpec{Limits: items},
+		Namespace: "shop", Name: "limits", Spec: corev1.LimitRangeSpec{Limits: items},
 	})), nil)
 }
 
 func newPod(requests, limits corev1.ResourceList) *corev1.Pod {
-	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "p"}, Spec: corev1.PodSpec{Containers: []corev1.Container{
+	return &corev1.Pod{Namespace: "shop", Name: "p", Spec: corev1.PodSpec{Containers: []corev1.Container{
 		{Name: "c", Resources: corev1.ResourceRequirements{Requests: requests, Limits: limits}},
 	}}}
 }
@@ -70,7 +69,7 @@ func TestBounds(t *testing.T) {
 	} {
 		at.Check(t, name, newPlugin(t, tc.item).Validate(t.Context(), at.Write(admission.Create, "pods", newPod(tc.requests, tc.limits), nil, at.Bob())), tc.want)
 	}
-	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "d"}, Spec: corev1.PersistentVolumeClaimSpec{Resources: corev1.VolumeResourceRequirements{Requests: list("storage", "2Gi")}}}
+	claim := &corev1.PersistentVolumeClaim{Namespace: "shop", Name: "d", Spec: corev1.PersistentVolumeClaimSpec{Resources: corev1.VolumeResourceRequirements{Requests: list("storage", "2Gi")}}}
 	p := newPlugin(t, corev1.LimitRangeItem{Type: corev1.LimitTypePersistentVolumeClaim, Max: list("storage", "1Gi")})
 	at.Check(t, "claim", p.Validate(t.Context(), at.Write(admission.Create, "persistentvolumeclaims", claim, nil, at.Bob())), "maximum storage usage per PersistentVolumeClaim is 1Gi, but request is 2Gi")
 }

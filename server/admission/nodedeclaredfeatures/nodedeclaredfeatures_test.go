@@ -6,7 +6,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
@@ -14,7 +13,7 @@ import (
 
 func TestValidate(t *testing.T) {
 	p := Plugin{GetNode: func(name string) (*corev1.Node, error) {
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
+		node := &corev1.Node{Name: name}
 		switch name {
 		case "gone":
 			return nil, apierrors.NewNotFound(corev1.Resource("nodes"), name)
@@ -24,7 +23,7 @@ func TestValidate(t *testing.T) {
 		return node, nil
 	}}
 	pod := func(node, cpu string, generation int64) *corev1.Pod {
-		return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "web", Generation: generation}, Spec: corev1.PodSpec{
+		return &corev1.Pod{Name: "web", Generation: generation, Spec: corev1.PodSpec{
 			NodeName: node, Resources: &corev1.ResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(cpu)}},
 		}}
 	}

@@ -29,7 +29,6 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes/fake"
 	corelisters "k8s.io/client-go/listers/core/v1"
-	"k8s.io/utils/ptr"
 
 	"skiff/internal/kube/nodeutil"
 	"skiff/server/admission"
@@ -54,7 +53,7 @@ func mirror(change ...func(*corev1.Pod)) *corev1.Pod {
 	return pod("mirror", "box", append([]func(*corev1.Pod){func(p *corev1.Pod) {
 		p.Spec.ServiceAccountName = ""
 		p.Annotations = map[string]string{corev1.MirrorPodAnnotationKey: "x"}
-		p.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: "box", UID: "node-uid", Controller: ptr.To(true)}}
+		p.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: "box", UID: "node-uid", Controller: new(true)}}
 	}}, change...)...)
 }
 
@@ -160,12 +159,12 @@ func newPlugin(t *testing.T) *Plugin {
 	t.Helper()
 	withVolumes := func(p *corev1.Pod) {
 		p.Spec.Volumes = []corev1.Volume{
-			{Name: "a", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
+			{Name: "a", Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
 				{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{}},
 				{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{Audience: "vault"}},
 				{PodCertificate: &corev1.PodCertificateProjection{SignerName: "example.org/s"}},
-			}}}},
-			{Name: "b", VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}},
+			}}},
+			{Name: "b", PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}},
 		}
 	}
 	driver := &storagev1.CSIDriver{ObjectMeta: meta("", "csi.example.org", ""), Spec: storagev1.CSIDriverSpec{TokenRequests: []storagev1.TokenRequest{{Audience: "storage"}}}}
@@ -212,11 +211,11 @@ func TestAdmit(t *testing.T) {
 		"mirror pod, two owners":     {create, "pods", mirror(func(p *corev1.Pod) { p.OwnerReferences = append(p.OwnerReferences, p.OwnerReferences[0]) }), nil, `can only create pods with a single owner reference set to itself`},
 		"mirror pod, other owner":    {create, "pods", mirror(func(p *corev1.Pod) { p.OwnerReferences[0].Name = "bax" }), nil, `can only create pods with an owner reference set to itself`},
 		"mirror pod, no controller":  {create, "pods", mirror(func(p *corev1.Pod) { p.OwnerReferences[0].Controller = nil }), nil, `with a controller owner reference set to itself`},
-		"mirror pod blocks owner":    {create, "pods", mirror(func(p *corev1.Pod) { p.OwnerReferences[0].BlockOwnerDeletion = ptr.To(true) }), nil, `must not set blockOwnerDeletion on an owner reference`},
+		"mirror pod blocks owner":    {create, "pods", mirror(func(p *corev1.Pod) { p.OwnerReferences[0].BlockOwnerDeletion = new(true) }), nil, `must not set blockOwnerDeletion on an owner reference`},
 		"mirror pod, old node":       {create, "pods", mirror(func(p *corev1.Pod) { p.OwnerReferences[0].UID = "2" }), nil, `node box UID mismatch: expected 2 got node-uid`},
 		"mirror pod with account":    {create, "pods", mirror(func(p *corev1.Pod) { p.Spec.ServiceAccountName = "x" }), nil, `node "box" can not create pods that reference serviceaccounts`},
 		"mirror pod with secret":     {create, "pods", mirror(volume(corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "x"}})), nil, `reference secrets`},
-		"mirror pod with config map": {create, "pods", mirror(volume(corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: "x"}}})), nil, `reference configmaps`},
+		"mirror pod with config map": {create, "pods", mirror(volume(corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{Name: "x"}})), nil, `reference configmaps`},
 		"mirror pod with claim":      {create, "pods", mirror(volume(corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "x"}})), nil, `reference persistentvolumeclaims`},
 		"mirror pod with devices":    {create, "pods", mirror(func(p *corev1.Pod) { p.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "x"}} }), nil, `reference resourceclaims`},
 		"mirror pod with token":      {create, "pods", mirror(volume(corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{}}}}})), nil, `reference serviceaccounts (via projected volumes)`},
@@ -419,8 +418,8 @@ func managed(subresource string, size int) func(*corev1.Pod) {
 
 // TestReportedAddress checks that a node does not get the address of another one's pod by reporting it as its own.
 func TestReportedAddress(t *testing.T) {
-	liar := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "box"}, Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Address: "10.42.2.7"}}}}
-	owner := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "bax"}, Spec: corev1.NodeSpec{PodCIDRs: []string{"10.42.2.0/24"}}}
+	liar := &corev1.Node{Name: "box", Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Address: "10.42.2.7"}}}}
+	owner := &corev1.Node{Name: "bax", Spec: corev1.NodeSpec{PodCIDRs: []string{"10.42.2.0/24"}}}
 	w := write{Attributes: &admission.Attributes{}, node: "box"}
 	if New(Deps{}).checkPodAddress(w, netip.MustParseAddr("10.42.2.7"), []*corev1.Node{liar, owner}) == nil {
 		t.Error("the address is accepted")

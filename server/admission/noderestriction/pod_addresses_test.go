@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 
@@ -15,9 +14,9 @@ import (
 // TestAddressesOfOtherPodNetwork checks which addresses the node "box" may report for its pods if blocks mean nothing.
 func TestAddressesOfOtherPodNetwork(t *testing.T) {
 	nodes := []*corev1.Node{
-		{ObjectMeta: metav1.ObjectMeta{Name: "box"}, Spec: corev1.NodeSpec{PodCIDRs: []string{"10.42.1.0/24"}}},
+		{Name: "box", Spec: corev1.NodeSpec{PodCIDRs: []string{"10.42.1.0/24"}}},
 		{
-			ObjectMeta: metav1.ObjectMeta{Name: "bax"}, Spec: corev1.NodeSpec{PodCIDRs: []string{"10.42.2.0/24"}},
+			Name: "bax", Spec: corev1.NodeSpec{PodCIDRs: []string{"10.42.2.0/24"}},
 			Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Address: "192.0.2.2"}}},
 		},
 	}
@@ -27,7 +26,7 @@ func TestAddressesOfOtherPodNetwork(t *testing.T) {
 		"10.0.0.3": {Conditions: []corev1.PodCondition{{Type: corev1.PodReadyToStartContainers, Status: corev1.ConditionFalse}}},
 	} {
 		status.PodIPs = []corev1.PodIP{{IP: ip}}
-		if err := pods.Add(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: ip}, Spec: corev1.PodSpec{NodeName: "bax"}, Status: status}); err != nil {
+		if err := pods.Add(&corev1.Pod{Name: ip, Spec: corev1.PodSpec{NodeName: "bax"}, Status: status}); err != nil {
 			t.Fatal(err)
 		}
 	}

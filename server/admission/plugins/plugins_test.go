@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes/fake"
 
@@ -41,14 +40,14 @@ type noServices struct{ webhook.Services }
 // TestPodThroughChain sends a simple pod through the whole chain with empty caches.
 func TestPodThroughChain(t *testing.T) {
 	client := fake.NewClientset(
-		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shop"}, Status: corev1.NamespaceStatus{Phase: corev1.NamespaceActive}},
-		&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "default"}},
+		&corev1.Namespace{Name: "shop", Status: corev1.NamespaceStatus{Phase: corev1.NamespaceActive}},
+		&corev1.ServiceAccount{Namespace: "shop", Name: "default"},
 	)
 	nobody := authorizer.AuthorizerFunc(func(context.Context, authorizer.Attributes) (authorizer.Decision, string, error) {
 		return authorizer.DecisionNoOpinion, "", nil
 	})
 	chain := New(Deps{Informers: informers.New(client, informers.Options{}), Client: client, Authorizer: nobody})
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "web"}, Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "c", Image: "i"}}}}
+	pod := &corev1.Pod{Namespace: "shop", Name: "web", Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "c", Image: "i"}}}}
 	a := at.Write(admission.Create, "pods", pod, nil, at.Bob())
 	at.Check(t, "admit", chain.Admit(t.Context(), a), "")
 	at.Check(t, "validate", chain.Validate(t.Context(), a), "")

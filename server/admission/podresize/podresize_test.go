@@ -21,8 +21,8 @@ func TestValidate(t *testing.T) {
 			return nil, apierrors.NewNotFound(corev1.Resource("nodes"), name)
 		}
 		return &corev1.Node{
-			ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelOSStable: name}},
-			Status:     corev1.NodeStatus{Allocatable: list("2", "1Ki")},
+			Name: name, Labels: map[string]string{corev1.LabelOSStable: name},
+			Status: corev1.NodeStatus{Allocatable: list("2", "1Ki")},
 		}, nil
 	}}
 	for name, tc := range map[string]struct {
@@ -39,10 +39,10 @@ func TestValidate(t *testing.T) {
 		"too large": {"linux", "3", "2Ki", 2,
 			"node didn't have enough allocatable resources: cpu, requested: 3000, allocatable: 2000; memory, requested: 2048, allocatable: 1024", causeNodeCapacity},
 	} {
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "web", Generation: tc.generation}, Spec: corev1.PodSpec{
+		pod := &corev1.Pod{Name: "web", Generation: tc.generation, Spec: corev1.PodSpec{
 			NodeName: tc.node, Containers: []corev1.Container{{Resources: corev1.ResourceRequirements{Requests: list(tc.cpu, tc.memory)}}},
 		}}
-		old := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "web", Generation: 1}}
+		old := &corev1.Pod{Name: "web", Generation: 1}
 		err := p.Validate(t.Context(), at.Write(admission.Update, "pods/resize", pod, old, at.Bob()))
 		at.Check(t, name, err, tc.want)
 		if tc.cause != "" && !apierrors.HasStatusCause(err, tc.cause) {

@@ -7,17 +7,15 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/authentication/user"
-	"k8s.io/utils/ptr"
 
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
 )
 
 func namespace(labels ...string) *corev1.Namespace {
-	n := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shop", Labels: map[string]string{}}}
+	n := &corev1.Namespace{Name: "shop", Labels: map[string]string{}}
 	for i := 0; i < len(labels); i += 2 {
 		n.Labels["pod-security.kubernetes.io/"+labels[i]] = labels[i+1]
 	}
@@ -25,8 +23,8 @@ func namespace(labels ...string) *corev1.Namespace {
 }
 
 func privileged(image string) *corev1.Pod {
-	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "p"}, Spec: corev1.PodSpec{Containers: []corev1.Container{
-		{Name: "c", Image: image, SecurityContext: &corev1.SecurityContext{Privileged: ptr.To(true)}},
+	return &corev1.Pod{Namespace: "shop", Name: "p", Spec: corev1.PodSpec{Containers: []corev1.Container{
+		{Name: "c", Image: image, SecurityContext: &corev1.SecurityContext{Privileged: new(true)}},
 	}}}
 }
 
@@ -78,7 +76,7 @@ func TestPods(t *testing.T) {
 }
 
 func TestTemplateIsWarnedOnly(t *testing.T) {
-	d := &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "d"}, Spec: appsv1.DeploymentSpec{Template: corev1.PodTemplateSpec{Spec: privileged("i").Spec}}}
+	d := &appsv1.Deployment{Namespace: "shop", Name: "d", Spec: appsv1.DeploymentSpec{Template: corev1.PodTemplateSpec{Spec: privileged("i").Spec}}}
 	warn, err := validate(t, namespace("enforce", "baseline", "warn", "baseline"), admission.Create, "deployments.apps", d, nil)
 	at.Check(t, "deployment", err, "")
 	if warn != "would violate "+violation {
@@ -116,7 +114,7 @@ exemptions: {usernames: [builder], namespaces: [ci], runtimeClasses: [kata]}
 		t.Fatal(err)
 	}
 	kata := privileged("i")
-	kata.Spec.RuntimeClassName = ptr.To("kata")
+	kata.Spec.RuntimeClassName = new("kata")
 	free := map[string]string{"pod-security.kubernetes.io/enforce": "privileged"}
 	for _, c := range []struct {
 		what, namespace string
@@ -136,7 +134,7 @@ exemptions: {usernames: [builder], namespaces: [ci], runtimeClasses: [kata]}
 		{"flag, the system's", "kube-system", flag, nil, "bob", privileged("i"), false},
 	} {
 		p := New(c.cfg, func(_ context.Context, name string) (*corev1.Namespace, error) {
-			return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: c.labels}}, nil
+			return &corev1.Namespace{Name: name, Labels: c.labels}, nil
 		}, nil)
 		c.pod.Namespace = c.namespace
 		err := p.Validate(t.Context(), at.Write(admission.Create, "pods", c.pod, nil, &user.DefaultInfo{Name: c.user}))

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	apiruntime "k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
@@ -49,7 +48,7 @@ func benchmark(b *testing.B, spec string, n int) {
 	if err := s.informers.WaitForCacheSync(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	obj := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "c"}, Data: map[string]string{"a": "x"}}
+	obj := &corev1.ConfigMap{Namespace: "default", Name: "c", Data: map[string]string{"a": "x"}}
 	a := at.Write(admission.Create, "configmaps", obj, nil, bob)
 	a.Kind, a.Versions = corev1.SchemeGroupVersion.WithKind("ConfigMap"), oneVersion{}
 	validate := func() {

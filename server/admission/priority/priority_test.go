@@ -7,7 +7,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	schedulinglisters "k8s.io/client-go/listers/scheduling/v1"
@@ -18,7 +17,7 @@ import (
 )
 
 func class(name string, value int32, isDefault bool, policy *corev1.PreemptionPolicy) *schedulingv1.PriorityClass {
-	return &schedulingv1.PriorityClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Value: value, GlobalDefault: isDefault, PreemptionPolicy: policy}
+	return &schedulingv1.PriorityClass{Name: name, Value: value, GlobalDefault: isDefault, PreemptionPolicy: policy}
 }
 
 func newPlugin(t *testing.T, classes ...runtime.Object) *Plugin {
@@ -50,7 +49,7 @@ func TestResolve(t *testing.T) {
 		"other number":            {[]runtime.Object{high}, corev1.PodSpec{PriorityClassName: "high", Priority: ptr.To[int32](1)}, corev1.PodSpec{}, "the integer value of priority (1) must not be provided in pod spec; priority admission controller computed 1000 from the given PriorityClass name"},
 		"other policy":            {[]runtime.Object{high}, corev1.PodSpec{PriorityClassName: "high", PreemptionPolicy: lower}, corev1.PodSpec{}, "the string value of PreemptionPolicy (PreemptLowerPriority) must not be provided in pod spec; priority admission controller computed Never from the given PriorityClass name"},
 	} {
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p"}, Spec: tc.spec}
+		pod := &corev1.Pod{Name: "p", Spec: tc.spec}
 		at.Check(t, name, newPlugin(t, tc.classes...).Admit(t.Context(), at.Write(admission.Create, "pods", pod, nil, at.Bob())), tc.err)
 		if tc.err != "" {
 			continue

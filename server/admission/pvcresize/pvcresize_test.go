@@ -8,7 +8,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/utils/ptr"
 
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
@@ -25,7 +24,7 @@ func TestValidate(t *testing.T) {
 	p := New(func(_ context.Context, name string) (*storagev1.StorageClass, error) {
 		switch name {
 		case "grows":
-			return &storagev1.StorageClass{AllowVolumeExpansion: ptr.To(true)}, nil
+			return &storagev1.StorageClass{AllowVolumeExpansion: new(true)}, nil
 		case "fixed":
 			return &storagev1.StorageClass{}, nil
 		}

@@ -9,10 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	corelisters "k8s.io/client-go/listers/core/v1"
-	"k8s.io/utils/ptr"
 
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
@@ -23,7 +21,7 @@ func missing(_ context.Context, _, name string) (*corev1.ServiceAccount, error) 
 }
 
 func account(name string, change ...func(*corev1.ServiceAccount)) *corev1.ServiceAccount {
-	sa := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name}}
+	sa := &corev1.ServiceAccount{Namespace: "shop", Name: name}
 	for _, f := range change {
 		f(sa)
 	}
@@ -37,8 +35,8 @@ func newPlugin(t *testing.T, sa *corev1.ServiceAccount) *Plugin {
 
 func newPod(change ...func(*corev1.Pod)) *corev1.Pod {
 	p := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "web"},
-		Spec:       corev1.PodSpec{InitContainers: []corev1.Container{{Name: "i"}}, Containers: []corev1.Container{{Name: "c"}}},
+		Namespace: "shop", Name: "web",
+		Spec: corev1.PodSpec{InitContainers: []corev1.Container{{Name: "i"}}, Containers: []corev1.Container{{Name: "c"}}},
 	}
 	for _, f := range change {
 		f(p)
@@ -87,9 +85,9 @@ func TestAutomount(t *testing.T) {
 		want         bool
 	}{
 		"neither":    {nil, nil, true},
-		"account no": {nil, ptr.To(false), false},
-		"pod wins":   {ptr.To(true), ptr.To(false), true},
-		"pod no":     {ptr.To(false), ptr.To(true), false},
+		"account no": {nil, new(false), false},
+		"pod wins":   {new(true), new(false), true},
+		"pod no":     {new(false), new(true), false},
 	} {
 		pod := newPod(func(p *corev1.Pod) { p.Spec.AutomountServiceAccountToken = tc.pod })
 		sa := account("default", func(sa *corev1.ServiceAccount) { sa.AutomountServiceAccountToken = tc.account })
@@ -121,14 +119,14 @@ func TestOwnMounts(t *testing.T) {
 func TestRefused(t *testing.T) {
 	mirror := func(p *corev1.Pod) { p.Annotations = map[string]string{corev1.MirrorPodAnnotationKey: "x"} }
 	secret := func(p *corev1.Pod) {
-		p.Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "s"}}}}
+		p.Spec.Volumes = []corev1.Volume{{Secret: &corev1.SecretVolumeSource{SecretName: "s"}}}
 	}
 	projected := func(p *corev1.Pod) {
-		source := corev1.VolumeProjection{Secret: &corev1.SecretProjection{LocalObjectReference: corev1.LocalObjectReference{Name: "s"}}}
-		p.Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{source}}}}}
+		source := corev1.VolumeProjection{Secret: &corev1.SecretProjection{Name: "s"}}
+		p.Spec.Volumes = []corev1.Volume{{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{source}}}}
 	}
 	env := func(p *corev1.Pod) {
-		p.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "E", ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{LocalObjectReference: corev1.LocalObjectReference{Name: "s"}}}}}
+		p.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "E", ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{Name: "s"}}}}
 	}
 	pull := func(p *corev1.Pod) { p.Spec.ImagePullSecrets = []corev1.LocalObjectReference{{Name: "s"}} }
 	strict := account("default", func(sa *corev1.ServiceAccount) {
@@ -180,12 +178,12 @@ func TestEveryContainerIsLimited(t *testing.T) {
 		sa.Secrets = []corev1.ObjectReference{{Name: "listed"}}
 	}))
 	for secret, want := range map[string]string{"listed": "", "other": `with envFrom referencing secret.secretName="other" is not allowed because service account default does not reference that secret`} {
-		from := []corev1.EnvFromSource{{SecretRef: &corev1.SecretEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: secret}}}}
+		from := []corev1.EnvFromSource{{SecretRef: &corev1.SecretEnvSource{Name: secret}}}
 		at.Check(t, "container", create(t, p, newPod(func(p *corev1.Pod) { p.Spec.Containers[0].EnvFrom = from })), want)
 		at.Check(t, "init container", create(t, p, newPod(func(p *corev1.Pod) { p.Spec.InitContainers[0].EnvFrom = from })), want)
 		old := newPod(func(p *corev1.Pod) { p.Spec.ServiceAccountName = DefaultName })
 		debugged := old.DeepCopy()
-		debugged.Spec.EphemeralContainers = []corev1.EphemeralContainer{{EphemeralContainerCommon: corev1.EphemeralContainerCommon{Name: "d", EnvFrom: from}}}
+		debugged.Spec.EphemeralContainers = []corev1.EphemeralContainer{{Name: "d", EnvFrom: from}}
 		at.Check(t, "ephemeral container", p.Validate(t.Context(), at.Write(admission.Update, "pods/ephemeralcontainers", debugged, old, at.Bob())), want)
 	}
 }

@@ -93,8 +93,8 @@ func TestUnsupportedResourcesAreNotWatched(t *testing.T) {
 		"ingresses": true, "networkpolicies": true, "nodes": true,
 	}
 	factory := reflect.TypeFor[informers.Factory]()
-	for i := range factory.NumMethod() {
-		watched := strings.ToLower(factory.Method(i).Name)
+	for method := range factory.Methods() {
+		watched := strings.ToLower(method.Name)
 		for key := range table {
 			if key.resource == watched && !exceptions[watched] {
 				t.Errorf("a component watches %s: if it acts on them, remove the warning", watched)

@@ -17,7 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	rbaclisters "k8s.io/client-go/listers/rbac/v1"
-	"k8s.io/utils/ptr"
 
 	"skiff/server/admission"
 	at "skiff/server/admission/admissiontest"
@@ -58,7 +57,7 @@ func installed(t *testing.T, objects ...runtime.Object) *Plugin {
 }
 
 func role(verb, group, resource string, names ...string) *rbacv1.ClusterRole {
-	return &rbacv1.ClusterRole{ObjectMeta: metav1.ObjectMeta{Name: "installed"}, Rules: []rbacv1.PolicyRule{
+	return &rbacv1.ClusterRole{Name: "installed", Rules: []rbacv1.PolicyRule{
 		{Verbs: []string{verb}, APIGroups: []string{group}, Resources: []string{resource}, ResourceNames: names},
 	}}
 }
@@ -77,7 +76,7 @@ func write(t *testing.T, p *Plugin, resource string, obj, old runtime.Object) (t
 }
 
 func balanced(class *string, nodePort int32) *corev1.Service {
-	return &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "web"}, Spec: corev1.ServiceSpec{
+	return &corev1.Service{Namespace: "shop", Name: "web", Spec: corev1.ServiceSpec{
 		Type: corev1.ServiceTypeLoadBalancer, LoadBalancerClass: class, Ports: []corev1.ServicePort{{Port: 80, NodePort: nodePort}},
 	}}
 }
@@ -99,7 +98,7 @@ func TestServiceLB(t *testing.T) {
 	if got := write(t, p, "services", balanced(nil, 0), nil); len(got) != 0 {
 		t.Errorf("without a class: got the warnings %q", got)
 	}
-	if got := write(t, p, "services", balanced(ptr.To("example.com/lb"), 0), nil); len(got) != 1 {
+	if got := write(t, p, "services", balanced(new("example.com/lb"), 0), nil); len(got) != 1 {
 		t.Errorf("with a class: got the warnings %q, want one", got)
 	}
 }
@@ -109,9 +108,9 @@ func TestComponents(t *testing.T) {
 	withAddress := balanced(nil, 0)
 	withAddress.Name, withAddress.Status.LoadBalancer.Ingress = "other", []corev1.LoadBalancerIngress{{IP: "192.0.2.1"}}
 	class := func(name string) *networkingv1.IngressClass {
-		return &networkingv1.IngressClass{ObjectMeta: metav1.ObjectMeta{Name: name}}
+		return &networkingv1.IngressClass{Name: name}
 	}
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "a"}, Status: corev1.NodeStatus{RuntimeHandlers: []corev1.NodeRuntimeHandler{{Name: "runc"}}}}
+	node := &corev1.Node{Name: "a", Status: corev1.NodeStatus{RuntimeHandlers: []corev1.NodeRuntimeHandler{{Name: "runc"}}}}
 	admin := role("*", "*", "*")
 	const (
 		noAddress = "spec.type: no load balancer controller is installed: the service gets no external address"
@@ -126,16 +125,16 @@ func TestComponents(t *testing.T) {
 		{"load balancer", "services", nil, balanced(nil, 0), noAddress},
 		{"load balancer with node ports", "services", nil, balanced(nil, 30080), noAddress + ", but is available at its node ports"},
 		{"load balancer with an administrator's role", "services", []runtime.Object{admin}, balanced(nil, 0), noAddress},
-		{"load balancer class", "services", nil, balanced(ptr.To("example.com/lb"), 0), `spec.loadBalancerClass: no load balancer controller is installed for "example.com/lb": the service gets no external address`},
+		{"load balancer class", "services", nil, balanced(new("example.com/lb"), 0), `spec.loadBalancerClass: no load balancer controller is installed for "example.com/lb": the service gets no external address`},
 		{"load balancer with controller", "services", []runtime.Object{role("patch", "", "services/status")}, balanced(nil, 0), ""},
 		{"load balancer next to one that works", "services", []runtime.Object{withAddress}, balanced(nil, 0), ""},
 		{"node port", "services", nil, &corev1.Service{Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeNodePort}}, ""},
 
 		{"ingress", "ingresses.networking.k8s.io", nil, ingress(nil), noIngress},
-		{"ingress of a class", "ingresses.networking.k8s.io", nil, ingress(ptr.To("nginx")), noIngress},
+		{"ingress of a class", "ingresses.networking.k8s.io", nil, ingress(new("nginx")), noIngress},
 		{"ingress with controller", "ingresses.networking.k8s.io", []runtime.Object{role("update", "networking.k8s.io", "ingresses/status")}, ingress(nil), ""},
-		{"ingress with class", "ingresses.networking.k8s.io", []runtime.Object{class("nginx")}, ingress(ptr.To("nginx")), ""},
-		{"ingress of another class", "ingresses.networking.k8s.io", []runtime.Object{class("nginx")}, ingress(ptr.To("traefik")), `spec.ingressClassName: there is no ingress class "traefik": the rules have no effect`},
+		{"ingress with class", "ingresses.networking.k8s.io", []runtime.Object{class("nginx")}, ingress(new("nginx")), ""},
+		{"ingress of another class", "ingresses.networking.k8s.io", []runtime.Object{class("nginx")}, ingress(new("traefik")), `spec.ingressClassName: there is no ingress class "traefik": the rules have no effect`},
 
 		{"runtime", "runtimeclasses.node.k8s.io", []runtime.Object{node}, &nodev1.RuntimeClass{Handler: "kata"}, `handler: no node has the runtime "kata": pods with this class do not start`},
 		{"installed runtime", "runtimeclasses.node.k8s.io", []runtime.Object{node}, &nodev1.RuntimeClass{Handler: "runc"}, ""},
@@ -167,13 +166,13 @@ func unsupported() corev1.PodSpec {
 		InitContainers: []corev1.Container{{Name: "a", Resources: disk}},
 		Containers:     []corev1.Container{{Name: "b"}, {Name: "c", VolumeDevices: []corev1.VolumeDevice{{Name: "disk"}}}},
 		Volumes: []corev1.Volume{
-			{VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{}}},
-			{VolumeSource: corev1.VolumeSource{FC: &corev1.FCVolumeSource{}}},
-			{VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
+			{HostPath: &corev1.HostPathVolumeSource{}},
+			{FC: &corev1.FCVolumeSource{}},
+			{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
 				{Secret: &corev1.SecretProjection{}}, {ClusterTrustBundle: &corev1.ClusterTrustBundleProjection{}},
-			}}}},
-			{VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: &size}}},
-			{VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: &size, Medium: corev1.StorageMediumMemory}}},
+			}}},
+			{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: &size}},
+			{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: &size, Medium: corev1.StorageMediumMemory}},
 		},
 	}
 }
@@ -234,11 +233,11 @@ func TestOnce(t *testing.T) {
 		t.Errorf("same pod: %q", got)
 	}
 	after := before.DeepCopy()
-	after.Spec.Volumes = append(after.Spec.Volumes, corev1.Volume{VolumeSource: corev1.VolumeSource{RBD: &corev1.RBDVolumeSource{}}})
+	after.Spec.Volumes = append(after.Spec.Volumes, corev1.Volume{RBD: &corev1.RBDVolumeSource{}})
 	if got := write(t, p, "pods", after, before); len(got) != 1 {
 		t.Errorf("one more volume: %q", got)
 	}
-	before.OwnerReferences = []metav1.OwnerReference{{Kind: "ReplicaSet", Name: "web", Controller: ptr.To(true)}}
+	before.OwnerReferences = []metav1.OwnerReference{{Kind: "ReplicaSet", Name: "web", Controller: new(true)}}
 	if got := write(t, p, "pods", before, nil); len(got) != 0 {
 		t.Errorf("a controller's pod: %q", got)
 	}

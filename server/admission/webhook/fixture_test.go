@@ -104,7 +104,7 @@ func (o *outside) paths() string {
 
 // client returns the client configuration of the hook at a path.
 func (o *outside) client(path string) admissionv1.WebhookClientConfig {
-	return admissionv1.WebhookClientConfig{URL: ptr.To(o.URL + path), CABundle: o.authority()}
+	return admissionv1.WebhookClientConfig{URL: new(o.URL + path), CABundle: o.authority()}
 }
 
 func (o *outside) authority() []byte {
@@ -131,7 +131,7 @@ func patch(text string) func(*admissionreview.AdmissionRequest) *admissionreview
 func everything() []admissionv1.RuleWithOperations {
 	return []admissionv1.RuleWithOperations{{
 		Operations: []admissionv1.OperationType{admissionv1.OperationAll},
-		Rule:       admissionv1.Rule{APIGroups: []string{"*"}, APIVersions: []string{"*"}, Resources: []string{"*/*"}},
+		APIGroups:  []string{"*"}, APIVersions: []string{"*"}, Resources: []string{"*/*"},
 	}}
 }
 
@@ -163,17 +163,17 @@ func (o *outside) mutatingHook(path string, reinvoked bool) admissionv1.Mutating
 }
 
 func validatingConfiguration(name string, hooks ...admissionv1.ValidatingWebhook) *admissionv1.ValidatingWebhookConfiguration {
-	return &admissionv1.ValidatingWebhookConfiguration{ObjectMeta: metav1.ObjectMeta{Name: name, UID: types.UID(name), ResourceVersion: "1"}, Webhooks: hooks}
+	return &admissionv1.ValidatingWebhookConfiguration{Name: name, UID: types.UID(name), ResourceVersion: "1", Webhooks: hooks}
 }
 
 func mutatingConfiguration(name string, hooks ...admissionv1.MutatingWebhook) *admissionv1.MutatingWebhookConfiguration {
-	return &admissionv1.MutatingWebhookConfiguration{ObjectMeta: metav1.ObjectMeta{Name: name, UID: types.UID(name), ResourceVersion: "1"}, Webhooks: hooks}
+	return &admissionv1.MutatingWebhookConfiguration{Name: name, UID: types.UID(name), ResourceVersion: "1", Webhooks: hooks}
 }
 
 // plugins returns both plugins. The objects are in their informers.
 func (o *outside) plugins(objects ...runtime.Object) (*Mutating, *Validating) {
 	o.t.Helper()
-	client := fake.NewClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shop", Labels: map[string]string{"team": "a"}}})...)
+	client := fake.NewClientset(append(objects, &corev1.Namespace{Name: "shop", Labels: map[string]string{"team": "a"}})...)
 	f := informers.New(client, informers.Options{})
 	m, v := New(Config{Informers: f, Client: client, Services: o, Authorizer: nobody{}, Starter: starter, Logger: slog.New(slog.DiscardHandler), Metrics: NewMetrics()})
 	f.Start(o.t.Context())
@@ -230,7 +230,7 @@ func (twoVersions) Adopt(obj runtime.Object, _ schema.GroupVersionKind) (runtime
 
 // configMapWrite returns a write of a config map.
 func configMapWrite(op admission.Operation, data map[string]string) *admission.Attributes {
-	obj := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "prices", Labels: map[string]string{"app": "x"}}, Data: data}
+	obj := &corev1.ConfigMap{Namespace: "shop", Name: "prices", Labels: map[string]string{"app": "x"}, Data: data}
 	var now, old runtime.Object = obj, nil
 	switch op {
 	case admission.Update:

@@ -25,7 +25,7 @@ func request(inv *invocation, w *write, v *view, uid types.UID) (*admissionv1.Ad
 			continue
 		}
 		return &admissionv1.AdmissionReview{
-			TypeMeta: metav1.TypeMeta{APIVersion: admissionv1.GroupName + "/" + version, Kind: reviewKind},
+			APIVersion: admissionv1.GroupName + "/" + version, Kind: reviewKind,
 			Request: &admissionv1.AdmissionRequest{
 				UID:  uid,
 				Kind: metav1.GroupVersionKind(inv.kind), Resource: metav1.GroupVersionResource(inv.resource), SubResource: w.Subresource,

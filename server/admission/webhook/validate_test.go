@@ -96,7 +96,7 @@ func TestService(t *testing.T) {
 	o.answers["/hook"] = allow
 	h := o.validatingHook("/hook", func(w *admissionv1.ValidatingWebhook) {
 		w.ClientConfig.URL = nil
-		w.ClientConfig.Service = &admissionv1.ServiceReference{Namespace: "shop", Name: "policy", Path: ptr.To("/hook")}
+		w.ClientConfig.Service = &admissionv1.ServiceReference{Namespace: "shop", Name: "policy", Path: new("/hook")}
 	})
 	_, v := o.plugins(validatingConfiguration("a", h))
 	// The test certificate is for example.com, so the error contains the expected name.

@@ -19,7 +19,7 @@ func (d *Documents) Aggregated(legacy bool) *apidiscoveryv2.APIGroupDiscoveryLis
 		if (g.name == "") != legacy {
 			continue
 		}
-		item := apidiscoveryv2.APIGroupDiscovery{ObjectMeta: metav1.ObjectMeta{Name: g.name}}
+		item := apidiscoveryv2.APIGroupDiscovery{Name: g.name}
 		for _, v := range g.versions {
 			item.Versions = append(item.Versions, g.aggregated(v))
 		}

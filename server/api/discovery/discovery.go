@@ -128,7 +128,7 @@ func (g *group) version(name string) *version {
 // Versions returns the document of /api. address is the server's address as the client knows it.
 func (d *Documents) Versions(address string) *metav1.APIVersions {
 	out := &metav1.APIVersions{
-		TypeMeta:                   metav1.TypeMeta{Kind: "APIVersions"},
+		Kind:                       "APIVersions",
 		Versions:                   []string{},
 		ServerAddressByClientCIDRs: []metav1.ServerAddressByClientCIDR{{ClientCIDR: "0.0.0.0/0", ServerAddress: address}},
 	}
@@ -144,7 +144,7 @@ func (d *Documents) Versions(address string) *metav1.APIVersions {
 
 // Groups returns the document of /apis.
 func (d *Documents) Groups() *metav1.APIGroupList {
-	out := &metav1.APIGroupList{TypeMeta: metav1.TypeMeta{Kind: "APIGroupList", APIVersion: "v1"}, Groups: []metav1.APIGroup{}}
+	out := &metav1.APIGroupList{Kind: "APIGroupList", APIVersion: "v1", Groups: []metav1.APIGroup{}}
 	for _, g := range d.groups {
 		if g.name != "" {
 			out.Groups = append(out.Groups, g.document())
@@ -192,7 +192,7 @@ func (d *Documents) Resources(groupName, versionName string) (*metav1.APIResourc
 
 func (d *Documents) resources(g *group, v version) *metav1.APIResourceList {
 	gv := schema.GroupVersion{Group: g.name, Version: v.name}
-	out := &metav1.APIResourceList{TypeMeta: metav1.TypeMeta{Kind: "APIResourceList", APIVersion: "v1"}, GroupVersion: gv.String(), APIResources: []metav1.APIResource{}}
+	out := &metav1.APIResourceList{Kind: "APIResourceList", APIVersion: "v1", GroupVersion: gv.String(), APIResources: []metav1.APIResource{}}
 	if g.name == "" {
 		out.APIVersion = "" // upstream leaves it empty for the core group
 	}

@@ -115,10 +115,9 @@ func (b *builder) decode(in Entries, apiVersion string) []entry {
 	for _, v := range list {
 		content, _ := v.(map[string]any)
 		text := func(key string) string { s, _ := content[key].(string); return s }
-		e := entry{ManagedFieldsEntry: metav1.ManagedFieldsEntry{
+		e := entry{
 			Manager: text("manager"), Operation: metav1.ManagedFieldsOperationType(text("operation")),
-			APIVersion: text("apiVersion"), FieldsType: text("fieldsType"), Subresource: text("subresource"),
-		}}
+			APIVersion: text("apiVersion"), FieldsType: text("fieldsType"), Subresource: text("subresource")}
 		e.content, _ = content["fieldsV1"].(map[string]any)
 		if t, err := time.Parse(time.RFC3339, text("time")); err == nil {
 			e.Time = &metav1.Time{Time: t}

@@ -176,9 +176,8 @@ func (m Manager) entryOf(entries []entry, manager string, op metav1.ManagedField
 			return entries, &entries[i]
 		}
 	}
-	entries = append(entries, entry{ManagedFieldsEntry: metav1.ManagedFieldsEntry{
-		Manager: manager, Operation: op, APIVersion: apiVersion, FieldsType: fieldsType, Subresource: m.Subresource,
-	}})
+	entries = append(entries, entry{
+		Manager: manager, Operation: op, APIVersion: apiVersion, FieldsType: fieldsType, Subresource: m.Subresource})
 	return entries, &entries[len(entries)-1]
 }
 

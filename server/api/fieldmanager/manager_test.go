@@ -232,7 +232,7 @@ func TestOldestUpdatesAreMerged(t *testing.T) {
 
 func TestHostileEntries(t *testing.T) {
 	m := fieldmanager.Manager{Version: versionOf(&corev1.ConfigMap{}, "")}
-	live := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{UID: "a"}, Data: map[string]string{"a": "b"}}
+	live := &corev1.ConfigMap{UID: "a", Data: map[string]string{"a": "b"}}
 	if err := m.Update(nil, live, "first"); err != nil {
 		t.Fatal(err)
 	}
@@ -270,14 +270,14 @@ func TestLongPaths(t *testing.T) {
 
 // BenchmarkUpdate compares both ways for typical writes.
 func BenchmarkUpdate(b *testing.B) {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: "a", Labels: map[string]string{"app": "a"}}}
+	pod := &corev1.Pod{UID: "a", Labels: map[string]string{"app": "a"}}
 	pod.Spec.Containers = []corev1.Container{{
 		Name: "c", Image: "app", Args: []string{"a"}, Env: []corev1.EnvVar{{Name: "A", Value: "1"}, {Name: "B", Value: "2"}},
 		Ports: []corev1.ContainerPort{{ContainerPort: 80, Protocol: "TCP"}}, VolumeMounts: []corev1.VolumeMount{{Name: "a", MountPath: "/a"}},
 	}}
 	running := pod.DeepCopy()
 	running.Status = corev1.PodStatus{Phase: corev1.PodRunning, Conditions: []corev1.PodCondition{{Type: corev1.PodReady}, {Type: corev1.PodScheduled}}}
-	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{UID: "a"}, Spec: coordinationv1.LeaseSpec{HolderIdentity: new("a"), RenewTime: &metav1.MicroTime{}}}
+	lease := &coordinationv1.Lease{UID: "a", Spec: coordinationv1.LeaseSpec{HolderIdentity: new("a"), RenewTime: &metav1.MicroTime{}}}
 	renewed := lease.DeepCopy()
 	renewed.Spec.RenewTime.Time = time.Unix(1, 0)
 	for _, c := range []struct {

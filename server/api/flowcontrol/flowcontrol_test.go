@@ -11,7 +11,6 @@ import (
 	"time"
 
 	flowcontrolv1 "k8s.io/api/flowcontrol/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/apis/flowcontrol/bootstrap"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
@@ -171,7 +170,7 @@ func TestConfigure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := flowcontrol.New(100, 15*time.Second)
 		one := int32(1)
-		level := &flowcontrolv1.PriorityLevelConfiguration{ObjectMeta: metav1.ObjectMeta{Name: "jail", UID: "level"}, Spec: flowcontrolv1.PriorityLevelConfigurationSpec{
+		level := &flowcontrolv1.PriorityLevelConfiguration{Name: "jail", UID: "level", Spec: flowcontrolv1.PriorityLevelConfigurationSpec{
 			Type: flowcontrolv1.PriorityLevelEnablementLimited, Limited: &flowcontrolv1.LimitedPriorityLevelConfiguration{
 				NominalConcurrencyShares: new(int32), BorrowingLimitPercent: new(int32),
 				LimitResponse: flowcontrolv1.LimitResponse{Type: "Queue", Queuing: &flowcontrolv1.QueuingConfiguration{Queues: 1, HandSize: 1, QueueLengthLimit: 5}},

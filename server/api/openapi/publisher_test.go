@@ -306,7 +306,7 @@ definitions:
 // TestOddRemoteV2 puts values of the wrong type everywhere. A panic would end the server.
 func TestOddRemoteV2(t *testing.T) {
 	gv := schema.GroupVersion{Group: "example.com", Version: "v1"}
-	for _, name := range strings.Fields("type items properties additionalProperties allOf required enum default $ref x-kubernetes-group-version-kind x-other") {
+	for name := range strings.FieldsSeq("type items properties additionalProperties allOf required enum default $ref x-kubernetes-group-version-kind x-other") {
 		for _, value := range []string{`null`, `1`, `""`, `[]`, `{}`, `[null]`, `[[]]`, `[{}]`, `{"a":null}`, `{"a":[]}`, `["a","b"]`} {
 			for _, typ := range []string{``, `"type":"array",`, `"type":"object",`} {
 				doc, err := openapi.NewRemoteV2(gv, fmt.Appendf(nil, `{"definitions":{"a":{%s%q:%s}},

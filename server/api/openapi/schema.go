@@ -25,7 +25,7 @@ const (
 const metaV1 = "io.k8s.apimachinery.pkg.apis.meta.v1."
 
 // ref returns a reference to a schema.
-func (d dialect) ref(name string) *props { return &props{Ref: ptr.To(string(d) + name)} }
+func (d dialect) ref(name string) *props { return &props{Ref: new(string(d) + name)} }
 
 // describedRef returns a reference with a description. OpenAPI v3 ignores what stands beside one.
 func (d dialect) describedRef(name, description string) props {

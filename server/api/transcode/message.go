@@ -106,8 +106,8 @@ func messageOf(t reflect.Type) *Message {
 	m := &Message{}
 	messages.of[t] = m // before the fields, which may refer to it
 	var fields []field
-	for i := range t.NumField() {
-		if f := t.Field(i); f.IsExported() && f.Tag.Get("json") != "-" {
+	for f := range t.Fields() {
+		if f.IsExported() && f.Tag.Get("json") != "-" {
 			fields = append(fields, fieldOf(t, f))
 			m.last = max(m.last, fields[len(fields)-1].number)
 		}

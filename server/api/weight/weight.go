@@ -103,8 +103,7 @@ func build(t reflect.Type) *shape {
 
 // addFields adds the fields of a struct. JSON, unlike protobuf, has those of an inlined one in the same object.
 func (s *shape) addFields(t reflect.Type, inlined bool) {
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		switch name, _, _ := strings.Cut(f.Tag.Get("json"), ","); {
 		case name == "" && f.Anonymous && f.Type.Kind() == reflect.Struct:
 			s.addFields(f.Type, true)

@@ -11,7 +11,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	apiruntime "k8s.io/apimachinery/pkg/runtime"
 
 	"skiff/server/api/weight"
@@ -76,7 +75,7 @@ func TestProtobuf(t *testing.T) {
 		"empty items":     {&corev1.Pod{Spec: corev1.PodSpec{Containers: make([]corev1.Container, n)}}, &corev1.Pod{}},
 		"small maps":      {&corev1.Pod{Spec: corev1.PodSpec{Containers: limits}}, &corev1.Pod{}},
 		"numbers":         {&corev1.PodSecurityContext{SupplementalGroups: make([]int64, n)}, &corev1.PodSecurityContext{}},
-		"a map":           {&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Labels: keys}}, &corev1.Pod{}},
+		"a map":           {&corev1.Pod{Labels: keys}, &corev1.Pod{}},
 		"a list in a map": {&authorizationv1.SubjectAccessReviewSpec{Extra: map[string]authorizationv1.ExtraValue{"a": make([]string, n)}}, &authorizationv1.SubjectAccessReviewSpec{}},
 	} {
 		data, err := c.from.Marshal()

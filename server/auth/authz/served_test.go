@@ -117,7 +117,7 @@ func TestServed(t *testing.T) {
 }
 
 func binding(name, role string, s ...rbacv1.Subject) *rbacv1.RoleBinding {
-	return &rbacv1.RoleBinding{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name}, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: role}, Subjects: s}
+	return &rbacv1.RoleBinding{Namespace: "shop", Name: name, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: role}, Subjects: s}
 }
 
 func bind(t *testing.T, ctx context.Context, k kubernetes.Interface, name, role string, s rbacv1.Subject) {

@@ -59,7 +59,7 @@ func TestHostileStorage(t *testing.T) {
 		t.Fatal(err)
 	}
 	var genuine restic.Snapshot
-	forger := restic.Repository{Store: known.Store, Secrets: restic.Secrets{Key: known.Key}}
+	forger := restic.Repository{Store: known.Store, Key: known.Key}
 	if err := errors.Join(
 		known.Add(ctx, &genuine, restic.Snapshot{}, nil), forger.AddSnapshot(ctx, &restic.Snapshot{Time: time.Now()}, genuine),
 		os.CopyFS(filepath.Join(target, Volumes, "victim"), os.DirFS(known.Store.URL(""))),

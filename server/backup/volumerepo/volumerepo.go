@@ -216,7 +216,7 @@ func (r *Repository) Run(ctx context.Context, job backupjob.Job, out io.Writer) 
 		return backupjob.Result{}, err
 	}
 	job.Key = r.Key
-	p := backupjob.Process{Program: program, Task: backupjob.Task{Job: job, TempDir: r.service.DataDir, MaxMemory: backupjob.MaxMemory(memory.Total())}}
+	p := backupjob.Process{Program: program, Job: job, TempDir: r.service.DataDir, MaxMemory: backupjob.MaxMemory(memory.Total())}
 	var copier errgroup.Group
 	if out != nil {
 		var stream *os.File

@@ -31,7 +31,7 @@ type serverRecord struct {
 
 // records returns the records of all servers by name.
 func (m *Manager) records(ctx context.Context) (map[string]serverRecord, error) {
-	list, err := m.cfg.Store.List(ctx, recordsKey, store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}})
+	list, err := m.cfg.Store.List(ctx, recordsKey, store.ListOptions{Stale: true})
 	if err != nil {
 		return nil, fmt.Errorf("read the servers' records: %w", err)
 	}

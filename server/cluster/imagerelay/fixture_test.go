@@ -14,7 +14,6 @@ import (
 
 	"github.com/opencontainers/go-digest"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/kubernetes/fake"
 	corelisters "k8s.io/client-go/listers/core/v1"
@@ -75,8 +74,8 @@ func newCluster(t *testing.T, servers int, names ...string) *cluster {
 	for i, name := range names {
 		n := &node{
 			object: &corev1.Node{
-				ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{}},
-				Status:     corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}},
+				Name: name, Labels: map[string]string{},
+				Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}},
 			},
 			client:  &imageshare.Client{Node: name, Transport: apiclient.NewTransport(c.relays[i%servers], &user.DefaultInfo{Name: name})},
 			content: func(_ context.Context, offset int64) io.Reader { return bytes.NewReader(layer[offset:]) },
@@ -105,12 +104,12 @@ func (c *cluster) request(ctx context.Context, node, method, path string, body [
 // addPod creates a pod with the name of its node, and its Secrets.
 func (c *cluster) addPod(node, image string, secrets ...string) *corev1.Pod {
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: node},
-		Spec:       corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{Image: image}}},
+		Namespace: "default", Name: node,
+		Spec: corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{Image: image}}},
 	}
 	for _, name := range secrets {
 		pod.Spec.ImagePullSecrets = append(pod.Spec.ImagePullSecrets, corev1.LocalObjectReference{Name: name})
-		c.must(c.api.Tracker().Add(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name}}))
+		c.must(c.api.Tracker().Add(&corev1.Secret{Namespace: "default", Name: name}))
 	}
 	c.must(c.api.Tracker().Add(pod))
 	return pod

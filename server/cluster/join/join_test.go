@@ -147,7 +147,7 @@ func TestEnsureOwnTokenTwice(t *testing.T) {
 
 // TestEnd deletes the tokens of a removed server, and then all tokens.
 func TestEnd(t *testing.T) {
-	ctx, client := t.Context(), kubernetes.Interface(fake.NewClientset(token().ToSecret(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: join.Namespace, Name: "other"}}))
+	ctx, client := t.Context(), kubernetes.Interface(fake.NewClientset(token().ToSecret(), &corev1.Secret{Namespace: join.Namespace, Name: "other"}))
 	for id, server := range map[string]string{"first1": "box", "other1": "elsewhere"} {
 		if err := join.PublishServerJoinToken(ctx, client, pki.Token{ID: id, Secret: secret}, server); err != nil {
 			t.Fatal(err)

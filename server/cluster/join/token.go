@@ -101,9 +101,9 @@ func SecretName(id string) string { return secretPrefix + id }
 // ToSecret returns the Secret that stores t.
 func (t Token) ToSecret() *corev1.Secret {
 	s := &corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: SecretName(t.ID)},
-		Type:       SecretType,
-		Data:       map[string][]byte{keyID: []byte(t.ID), keySecret: []byte(t.Secret)},
+		Namespace: Namespace, Name: SecretName(t.ID),
+		Type: SecretType,
+		Data: map[string][]byte{keyID: []byte(t.ID), keySecret: []byte(t.Secret)},
 	}
 	optional := map[string]string{keyDescription: t.Description, keyGroups: strings.Join(t.Groups, ",")}
 	if !t.Disabled {

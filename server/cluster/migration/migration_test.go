@@ -18,7 +18,6 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/utils/ptr"
 
 	"skiff/internal/pki"
 	. "skiff/internal/protocol/handover"
@@ -39,7 +38,7 @@ func newCluster(t *testing.T) *cluster {
 		t.Fatal(err)
 	}
 	node := func(name string, phase Phase, plan string) *corev1.Node {
-		return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{PhaseAnnotation: string(phase), PlanAnnotation: plan}}}
+		return &corev1.Node{Name: name, Annotations: map[string]string{PhaseAnnotation: string(phase), PlanAnnotation: plan}}
 	}
 	client := fake.NewSimpleClientset(
 		node("a", Verifying, `{"role": "server", "ready": {"StatefulSet shop/web": 1}}`), node("b", Waiting, `{"role": "server"}`),
@@ -109,7 +108,7 @@ func (c *cluster) setReady(node string) {
 
 // setPod replaces the pod of a StatefulSet. state is ready, running, or the reason why it waits.
 func (c *cluster) setPod(name, node, state string) {
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, OwnerReferences: []metav1.OwnerReference{{Kind: "StatefulSet", Name: name, Controller: ptr.To(true)}}}}
+	p := &corev1.Pod{Name: name, OwnerReferences: []metav1.OwnerReference{{Kind: "StatefulSet", Name: name, Controller: new(true)}}}
 	p.Spec = corev1.PodSpec{NodeName: node, RestartPolicy: corev1.RestartPolicyAlways}
 	p.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
 	if state == "ready" {

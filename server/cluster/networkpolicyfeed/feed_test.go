@@ -84,14 +84,14 @@ func (c *cluster) expect(full bool, want string) {
 
 // putPod creates or replaces a pod with an address.
 func (c *cluster) putPod(name string, change func(*corev1.Pod)) {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: corev1.PodStatus{PodIPs: []corev1.PodIP{{IP: "10.42.0.5"}}}}
+	pod := &corev1.Pod{Name: name, Status: corev1.PodStatus{PodIPs: []corev1.PodIP{{IP: "10.42.0.5"}}}}
 	change(pod)
 	_, _ = c.Client.CoreV1().Pods("shop").Create(c.Context(), pod, metav1.CreateOptions{}) // it may exist
 	c.must(c.Client.CoreV1().Pods("shop").UpdateStatus(c.Context(), pod, metav1.UpdateOptions{}))
 }
 
 func (c *cluster) addPolicy() {
-	c.must(c.Client.NetworkingV1().NetworkPolicies("shop").Create(c.Context(), &networkingv1.NetworkPolicy{ObjectMeta: metav1.ObjectMeta{Name: "p"}}, metav1.CreateOptions{}))
+	c.must(c.Client.NetworkingV1().NetworkPolicies("shop").Create(c.Context(), &networkingv1.NetworkPolicy{Name: "p"}, metav1.CreateOptions{}))
 }
 
 func TestFeed(t *testing.T) {

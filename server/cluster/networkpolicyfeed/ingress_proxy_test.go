@@ -19,11 +19,11 @@ func TestIngressProxy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const key = "endpointslices/kube-system/skiff-ingress-ipv4"
 		c := newCluster(t)
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "one"}, Spec: corev1.NodeSpec{PodCIDRs: []string{"10.42.7.0/24"}}}
+		node := &corev1.Node{Name: "one", Spec: corev1.NodeSpec{PodCIDRs: []string{"10.42.7.0/24"}}}
 		c.must(c.Client.CoreV1().Nodes().Create(t.Context(), node, metav1.CreateOptions{}))
 		for _, namespace := range []string{"kube-system", "shop"} {
 			c.must(c.Client.DiscoveryV1().EndpointSlices(namespace).Create(t.Context(), &discoveryv1.EndpointSlice{
-				ObjectMeta: metav1.ObjectMeta{Name: "skiff-ingress-ipv4"}, AddressType: discoveryv1.AddressTypeIPv4,
+				Name: "skiff-ingress-ipv4", AddressType: discoveryv1.AddressTypeIPv4,
 				Ports: []discoveryv1.EndpointPort{{Port: new(int32(443))}}, Endpoints: []discoveryv1.Endpoint{{Addresses: []string{"192.0.2.7"}, NodeName: &node.Name}},
 			}, metav1.CreateOptions{}))
 		}

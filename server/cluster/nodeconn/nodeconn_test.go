@@ -18,7 +18,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
 	corelisters "k8s.io/client-go/listers/core/v1"
@@ -109,7 +108,7 @@ func (s *site) serve(h http.Handler, conf *tls.Config) string {
 func (s *site) addNode(name, address, block string) {
 	s.t.Helper()
 	host, port, _ := strings.Cut(address, ":")
-	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.NodeSpec{PodCIDRs: []string{block}}}
+	n := &corev1.Node{Name: name, Spec: corev1.NodeSpec{PodCIDRs: []string{block}}}
 	n.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: host}}
 	if _, err := fmt.Sscan(port, &n.Status.DaemonEndpoints.KubeletEndpoint.Port); err != nil {
 		s.t.Fatal(err)
@@ -338,7 +337,7 @@ func TestNodesLeadNowhereElse(t *testing.T) {
 	_, port, _ := strings.Cut(secret, ":")
 	for _, address := range []string{"127.0.0.1", "localhost", "0.0.0.0", "127.1.2.3", "169.254.169.254", "::1", "::ffff:127.0.0.1"} {
 		for _, name := range []string{"localhost", "box", "second"} { // a stranger, this server's own, another server's
-			n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
+			n := &corev1.Node{Name: name}
 			n.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeHostName, Address: address}}
 			if _, err := fmt.Sscan(port, &n.Status.DaemonEndpoints.KubeletEndpoint.Port); err != nil {
 				t.Fatal(err)

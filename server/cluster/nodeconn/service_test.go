@@ -37,7 +37,7 @@ func TestDialService(t *testing.T) {
 		service := &corev1.Service{ObjectMeta: meta(name), Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Name: "web", Port: 443}}}}
 		slice := &discoveryv1.EndpointSlice{
 			ObjectMeta: meta(name), AddressType: discoveryv1.AddressTypeIPv4, Endpoints: endpoints,
-			Ports: []discoveryv1.EndpointPort{{Name: ptr.To("web"), Port: ptr.To[int32](8443)}},
+			Ports: []discoveryv1.EndpointPort{{Name: new("web"), Port: ptr.To[int32](8443)}},
 		}
 		for o, to := range map[any]cache.Indexer{service: services, slice: slices} {
 			if err := to.Add(o); err != nil {

@@ -75,7 +75,7 @@ func (r *reconciler) publish(ctx context.Context, data map[string]string) error 
 	configMaps := r.client.CoreV1().ConfigMaps(metav1.NamespaceSystem)
 	have, err := r.maps.ConfigMaps(metav1.NamespaceSystem).Get(name)
 	if apierrors.IsNotFound(err) {
-		_, err = configMaps.Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: data}, metav1.CreateOptions{})
+		_, err = configMaps.Create(ctx, &corev1.ConfigMap{Name: name, Data: data}, metav1.CreateOptions{})
 		if apierrors.IsAlreadyExists(err) {
 			return nil // the cache is stale; its update triggers another reconcile
 		}

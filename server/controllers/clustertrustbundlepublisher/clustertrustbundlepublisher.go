@@ -72,7 +72,7 @@ func (r *reconciler) publish(ctx context.Context, name, ca string) error {
 	switch {
 	case apierrors.IsNotFound(err):
 		_, err = client.Create(ctx, &certificatesv1.ClusterTrustBundle{
-			ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: certificatesv1.ClusterTrustBundleSpec{SignerName: signer, TrustBundle: ca},
+			Name: name, Spec: certificatesv1.ClusterTrustBundleSpec{SignerName: signer, TrustBundle: ca},
 		}, metav1.CreateOptions{})
 		if apierrors.IsAlreadyExists(err) {
 			return nil // the informer is behind

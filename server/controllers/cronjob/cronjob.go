@@ -322,11 +322,9 @@ func (p *syncState) newJob(name string, at time.Time) *batchv1.Job {
 		}
 	}
 	j := &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: name, Namespace: p.cron.Namespace, Labels: maps.Clone(template.Labels), Annotations: maps.Clone(template.Annotations),
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(p.cron, gvk)},
-		},
-		Spec: template.Spec,
+		Name: name, Namespace: p.cron.Namespace, Labels: maps.Clone(template.Labels), Annotations: maps.Clone(template.Annotations),
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(p.cron, gvk)},
+		Spec:            template.Spec,
 	}
 	metav1.SetMetaDataAnnotation(&j.ObjectMeta, batchv1.CronJobScheduledTimestampAnnotation, at.In(zone).Format(time.RFC3339))
 	return j

@@ -45,7 +45,7 @@ func (c *cluster) want(what, got, want string) {
 func (b *box) register(name string, addresses ...string) {
 	b.t.Helper()
 	nodes := b.user.client().CoreV1().Nodes()
-	n, err := nodes.Create(b.t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
+	n, err := nodes.Create(b.t.Context(), &corev1.Node{Name: name}, metav1.CreateOptions{})
 	must(b.t, err)
 	for _, a := range addresses {
 		n.Status.Addresses = append(n.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeExternalIP, Address: a})
@@ -259,7 +259,7 @@ func TestRejoin(t *testing.T) {
 func TestReservedNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t)
-		_, err := c.admin.CoreV1().Nodes().Create(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "made"}}, metav1.CreateOptions{})
+		_, err := c.admin.CoreV1().Nodes().Create(t.Context(), &corev1.Node{Name: "made"}, metav1.CreateOptions{})
 		must(t, err)
 		b := c.box(c.makeToken())
 		for name, want := range map[string]string{
@@ -323,7 +323,7 @@ func TestNodeFromK3s(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t)
 		const name = "n1.lan"
-		_, err := c.admin.CoreV1().Nodes().Create(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
+		_, err := c.admin.CoreV1().Nodes().Create(t.Context(), &corev1.Node{Name: name}, metav1.CreateOptions{})
 		must(t, err)
 		setPhase := func(phase handover.Phase) {
 			patch := `{"metadata":{"annotations":{"` + handover.PhaseAnnotation + `":"` + string(phase) + `"}}}`

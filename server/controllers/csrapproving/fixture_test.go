@@ -191,7 +191,7 @@ func (b *box) ask(signer, node string, usages []certificatesv1.KeyUsage, sans ..
 	must(b.t, err)
 	csrs := b.user.client().CertificatesV1().CertificateSigningRequests()
 	csr, err := csrs.Create(b.t.Context(), &certificatesv1.CertificateSigningRequest{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "node-csr-"},
+		GenerateName: "node-csr-",
 		Spec: certificatesv1.CertificateSigningRequestSpec{
 			Request:    pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}),
 			SignerName: signer, Usages: usages,

@@ -30,8 +30,8 @@ func recordOf(node, key string) *corev1.ConfigMap {
 		text = string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: []byte(key)}))
 	}
 	return &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Namespace: csrapproving.Namespace, Name: csrapproving.RecordName(node), Labels: map[string]string{"skiff/node-key": ""}},
-		Data:       map[string]string{"node": node, "public-key": text},
+		Namespace: csrapproving.Namespace, Name: csrapproving.RecordName(node), Labels: map[string]string{"skiff/node-key": ""},
+		Data: map[string]string{"node": node, "public-key": text},
 	}
 }
 

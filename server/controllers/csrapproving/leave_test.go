@@ -72,7 +72,7 @@ func TestLeave(t *testing.T) {
 		c.want("the other key", heir.join("n1"), left)
 
 		// A Node that an administrator creates is not affected.
-		_, err := c.admin.CoreV1().Nodes().Create(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}, metav1.CreateOptions{})
+		_, err := c.admin.CoreV1().Nodes().Create(t.Context(), &corev1.Node{Name: "n1"}, metav1.CreateOptions{})
 		must(t, err)
 		synctest.Wait()
 		if got := c.nodes(); len(got) != 2 {

@@ -124,10 +124,8 @@ func nameTaken(node string) decision {
 
 func record(node, key string) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: Namespace, Name: RecordName(node),
-			Labels: map[string]string{recordLabel: ""}, Annotations: map[string]string{annotation: description},
-		},
+		Namespace: Namespace, Name: RecordName(node),
+		Labels: map[string]string{recordLabel: ""}, Annotations: map[string]string{annotation: description},
 		Data: map[string]string{keyNode: node, keyKey: key, keyBox: key},
 	}
 }

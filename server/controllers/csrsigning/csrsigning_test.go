@@ -82,8 +82,8 @@ func TestSigns(t *testing.T) {
 				defer stop()
 				csrs := e.Client.CertificatesV1().CertificateSigningRequests()
 				csr := &certificatesv1.CertificateSigningRequest{
-					ObjectMeta: metav1.ObjectMeta{Name: "r"},
-					Spec:       certificatesv1.CertificateSigningRequestSpec{SignerName: c.signer, Usages: c.usages, Request: request(t, c.req)},
+					Name: "r",
+					Spec: certificatesv1.CertificateSigningRequestSpec{SignerName: c.signer, Usages: c.usages, Request: request(t, c.req)},
 				}
 				if c.approved {
 					csr.Status.Conditions = []certificatesv1.CertificateSigningRequestCondition{{Type: certificatesv1.CertificateApproved, Status: corev1.ConditionTrue}}

@@ -198,7 +198,7 @@ func (ro *rollout) existing(ctx context.Context, name string, exists error) (*ap
 		ro.events.Eventf(ro.d, corev1.EventTypeWarning, reasonCreateError, "%s", msg)
 		return nil, exists
 	}
-	ro.d.Status.CollisionCount = ptr.To(ptr.Deref(ro.d.Status.CollisionCount, 0) + 1)
+	ro.d.Status.CollisionCount = new(ptr.Deref(ro.d.Status.CollisionCount, 0) + 1)
 	return nil, exists
 }
 
@@ -210,7 +210,7 @@ const maxCollisions = 3
 // (https://github.com/kubernetes/kubernetes/issues/58032).
 func (ro *rollout) keepsColliding(ctx context.Context) (bool, error) {
 	for back := range int32(maxCollisions) {
-		count := ptr.To(ptr.Deref(ro.d.Status.CollisionCount, 0) - 1 - back)
+		count := new(ptr.Deref(ro.d.Status.CollisionCount, 0) - 1 - back)
 		if *count == 0 {
 			count = nil
 		}
@@ -236,10 +236,8 @@ func (ro *rollout) newSet(collisions *int32) *appsv1.ReplicaSet {
 		name = name[:limit]
 	}
 	return &appsv1.ReplicaSet{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: name + "-" + hash, Namespace: ro.d.Namespace, Labels: maps.Clone(template.Labels),
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(ro.d, gvk)},
-		},
+		Name: name + "-" + hash, Namespace: ro.d.Namespace, Labels: maps.Clone(template.Labels),
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(ro.d, gvk)},
 		Spec: appsv1.ReplicaSetSpec{
 			Replicas: new(int32), MinReadySeconds: ro.d.Spec.MinReadySeconds, Selector: selector, Template: template,
 		},

@@ -10,7 +10,7 @@ import (
 
 func build(e controllertest.Env) ([]reconcile.Controller, error) {
 	c, _ := New(Config{
-		Options: Options{ClusterDomain: "cluster.local"}, ClusterDNS: []netip.Addr{netip.MustParseAddr("10.43.0.10")}, Client: e.Client, Informers: e.Informers, Events: e.Events,
+		ClusterDomain: "cluster.local", ClusterDNS: []netip.Addr{netip.MustParseAddr("10.43.0.10")}, Client: e.Client, Informers: e.Informers, Events: e.Events,
 	})
 	c.Lazy.Need()
 	return []reconcile.Controller{c}, nil

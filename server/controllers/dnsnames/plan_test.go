@@ -21,8 +21,8 @@ import (
 func inputOf(grants string, lines ...string) input {
 	settings, _ := dnsconfig.Parse(map[string]string{"lan-domains": "home.example", "lan-grants": grants}, nil, nil)
 	in := input{settings: settings, clusterDomain: "cluster.local", served: &grant.Served{Owners: map[string]grant.Owner{}}, names: grant.Names, nodes: []*corev1.Node{{
-		ObjectMeta: metav1.ObjectMeta{Name: "box.example"},
-		Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeExternalIP, Address: "203.0.113.1"}, {Type: corev1.NodeInternalIP, Address: "10.0.0.1"}}},
+		Name:   "box.example",
+		Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeExternalIP, Address: "203.0.113.1"}, {Type: corev1.NodeInternalIP, Address: "10.0.0.1"}}},
 	}}}
 	in.isServer = func(node string) bool { return node == "box.example" }
 	for i, line := range lines {

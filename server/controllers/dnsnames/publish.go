@@ -84,7 +84,7 @@ func (r *reconciler) ensureLANService(ctx context.Context, lan dnsconfig.LAN) er
 	case !isOwn:
 		return fmt.Errorf("%w: another one has its name", errRefused)
 	case has == nil:
-		svc := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: lanService, Labels: map[string]string{managedByLabel: managedBy}}}
+		svc := &corev1.Service{Name: lanService, Labels: map[string]string{managedByLabel: managedBy}}
 		_, err = api.Create(ctx, r.complete(svc, lan), metav1.CreateOptions{})
 	default:
 		if want := r.complete(has.DeepCopy(), lan); !apiequality.Semantic.DeepEqual(has, want) {

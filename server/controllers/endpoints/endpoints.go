@@ -133,7 +133,7 @@ func (r *reconciler) remove(ctx context.Context, ns, svcName string, deleted boo
 }
 
 func (r *reconciler) write(ctx context.Context, key string, svc *corev1.Service, current *corev1.Endpoints, want []corev1.EndpointSubset, trigger time.Time) error {
-	update := &corev1.Endpoints{ObjectMeta: metav1.ObjectMeta{Name: svc.Name, Namespace: svc.Namespace}}
+	update := &corev1.Endpoints{Name: svc.Name, Namespace: svc.Namespace}
 	if current != nil {
 		update = current.DeepCopy()
 	}

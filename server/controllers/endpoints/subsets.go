@@ -79,10 +79,9 @@ func addressOf(svc *corev1.Service, p *corev1.Pod) (address, bool) {
 		if utilnet.IsIPv6String(ip.IP) != want6 {
 			continue
 		}
-		a := address{ready: svc.Spec.PublishNotReadyAddresses || pods.IsReady(p), EndpointAddress: corev1.EndpointAddress{
+		a := address{ready: svc.Spec.PublishNotReadyAddresses || pods.IsReady(p),
 			IP: ip.IP, NodeName: &p.Spec.NodeName,
-			TargetRef: &corev1.ObjectReference{Kind: "Pod", Namespace: p.Namespace, Name: p.Name, UID: p.UID},
-		}}
+			TargetRef: &corev1.ObjectReference{Kind: "Pod", Namespace: p.Namespace, Name: p.Name, UID: p.UID}}
 		if libutil.ShouldSetHostname(p, svc) {
 			a.Hostname = p.Spec.Hostname
 		}

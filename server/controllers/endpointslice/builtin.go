@@ -28,12 +28,10 @@ func (r *reconciler) reconcileBuiltIn(ctx context.Context, svc *corev1.Service) 
 
 func builtInSlice(name string, svc *corev1.Service, t *services.Targets) *discoveryv1.EndpointSlice {
 	slice := &discoveryv1.EndpointSlice{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: name, Namespace: svc.Namespace, Labels: svc.Labels,
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(svc, corev1.SchemeGroupVersion.WithKind("Service"))},
-		},
-		AddressType: discoveryv1.AddressType(t.Family),
-		Ports:       []discoveryv1.EndpointPort{{Name: &t.Port.Name, Port: &t.Port.Port, Protocol: &t.Port.Protocol, AppProtocol: t.Port.AppProtocol}},
+		Name: name, Namespace: svc.Namespace, Labels: svc.Labels,
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(svc, corev1.SchemeGroupVersion.WithKind("Service"))},
+		AddressType:     discoveryv1.AddressType(t.Family),
+		Ports:           []discoveryv1.EndpointPort{{Name: &t.Port.Name, Port: &t.Port.Port, Protocol: &t.Port.Protocol, AppProtocol: t.Port.AppProtocol}},
 	}
 	services.AddLabels(slice, map[string]string{discoveryv1.LabelServiceName: svc.Name, discoveryv1.LabelManagedBy: builtInManager, corev1.IsHeadlessService: ""})
 	for _, box := range t.Boxes {

@@ -103,11 +103,9 @@ func (r *reconciler) ensureClaim(ctx context.Context, pod *corev1.Pod, v *corev1
 	}
 	template := v.Ephemeral.VolumeClaimTemplate
 	_, err = r.client.CoreV1().PersistentVolumeClaims(pod.Namespace).Create(ctx, &corev1.PersistentVolumeClaim{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: name, Labels: template.Labels, Annotations: template.Annotations,
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))},
-		},
-		Spec: template.Spec,
+		Name: name, Labels: template.Labels, Annotations: template.Annotations,
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))},
+		Spec:            template.Spec,
 	}, metav1.CreateOptions{})
 	if apierrors.IsAlreadyExists(err) { // and the lister does not know it yet
 		if have, err = r.client.CoreV1().PersistentVolumeClaims(pod.Namespace).Get(ctx, name, metav1.GetOptions{}); err == nil {

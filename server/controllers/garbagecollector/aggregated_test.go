@@ -25,13 +25,13 @@ func monitorToys() *monitor {
 }
 
 func object(uid string, owners ...metav1.OwnerReference) *metav1.PartialObjectMetadata {
-	return &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "a", UID: types.UID(uid), OwnerReferences: owners}}
+	return &metav1.PartialObjectMetadata{Name: "a", UID: types.UID(uid), OwnerReferences: owners}
 }
 
 func TestEndlessList(t *testing.T) {
 	m, client := monitorToys(), fake.NewSimpleMetadataClient(runtime.NewScheme())
 	client.PrependReactor("list", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
-		return true, &metav1.List{ListMeta: metav1.ListMeta{Continue: "more"}}, nil
+		return true, &metav1.List{Continue: "more"}, nil
 	})
 	m.c.Metadata = client
 	var err error

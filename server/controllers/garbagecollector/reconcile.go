@@ -14,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/metadata"
-	"k8s.io/utils/ptr"
 
 	"skiff/internal/chans"
 	"skiff/server/controllers/reconcile"
@@ -193,7 +192,7 @@ func (c *collector) deleteInForeground(ctx context.Context, n *node, latest *met
 	if slices.ContainsFunc(c.graph.dependentsOf(n), func(d *node) bool { return d.foreground }) {
 		refs := cloneRefs(latest.OwnerReferences)
 		for i := range refs {
-			refs[i].BlockOwnerDeletion = ptr.To(false)
+			refs[i].BlockOwnerDeletion = new(false)
 		}
 		updated, err := c.patchRefs(ctx, n, latest, refs)
 		if err != nil {

@@ -100,16 +100,16 @@ func newController(cfg Config) ([]reconcile.Controller, error) {
 		}
 	}
 	return []reconcile.Controller{{
-			Name: "helm", Reconciler: &reconciler{Config: cfg, charts: charts}, Workers: cfg.Helm.Parallel(),
-			OwnInformers: []cache.SharedIndexInformer{charts, configs, secrets, configMaps},
-			Sources: []reconcile.Source{
-				reconcile.Watch(charts, chartChanged), reconcile.For(configs), reconcile.Watch(secrets, objectChanged), reconcile.Watch(configMaps, objectChanged),
-			},
-		}}, errors.Join(
-			reconcile.AddIndex(charts, byRelease, func(c *helmchart.Chart) []string { return []string{releaseKey(c)} }),
-			reconcile.AddIndex(charts, bySecret, func(c *helmchart.Chart) []string { return secretKeys(c.Namespace, c.Spec.SecretNames()) }),
-			reconcile.AddIndex(configs, bySecret, func(c *helmchart.Config) []string { return secretKeys(c.Namespace, c.Spec.SecretNames()) }),
-		)
+		Name: "helm", Reconciler: &reconciler{Config: cfg, charts: charts}, Workers: cfg.Helm.Parallel(),
+		OwnInformers: []cache.SharedIndexInformer{charts, configs, secrets, configMaps},
+		Sources: []reconcile.Source{
+			reconcile.Watch(charts, chartChanged), reconcile.For(configs), reconcile.Watch(secrets, objectChanged), reconcile.Watch(configMaps, objectChanged),
+		},
+	}}, errors.Join(
+		reconcile.AddIndex(charts, byRelease, func(c *helmchart.Chart) []string { return []string{releaseKey(c)} }),
+		reconcile.AddIndex(charts, bySecret, func(c *helmchart.Chart) []string { return secretKeys(c.Namespace, c.Spec.SecretNames()) }),
+		reconcile.AddIndex(configs, bySecret, func(c *helmchart.Config) []string { return secretKeys(c.Namespace, c.Spec.SecretNames()) }),
+	)
 }
 
 func releaseKey(c *helmchart.Chart) string { return c.ReleaseNamespace() + "/" + c.Name }

@@ -94,8 +94,8 @@ func (c Config) reconcileClass(ctx context.Context, _ string) (reconcile.Result,
 		return reconcile.Result{}, nil
 	}
 	_, err = api.Create(ctx, &networkingv1.IngressClass{
-		ObjectMeta: metav1.ObjectMeta{Name: ClassName, Annotations: map[string]string{networkingv1.AnnotationIsDefaultIngressClass: fmt.Sprint(len(classes.Items) == 0)}},
-		Spec:       networkingv1.IngressClassSpec{Controller: translate.IngressController},
+		Name: ClassName, Annotations: map[string]string{networkingv1.AnnotationIsDefaultIngressClass: fmt.Sprint(len(classes.Items) == 0)},
+		Spec: networkingv1.IngressClassSpec{Controller: translate.IngressController},
 	}, metav1.CreateOptions{})
 	return reconcile.Result{}, err
 }

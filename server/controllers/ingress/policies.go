@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/cache"
@@ -69,7 +68,7 @@ func (p *policies) list(ctx context.Context) (all []*translate.Policy, wait time
 	all, unread, wait, err := follow(ctx, p, &p.watches, resources, translate.ReadPolicy, func(p *translate.Policy) bool { return len(p.Targets) > 0 })
 	for _, r := range unread {
 		all = append(all, &translate.Policy{
-			ObjectMeta: metav1.ObjectMeta{Name: r.String()}, Kind: "CustomResourceDefinition",
+			Name: r.String(), Kind: "CustomResourceDefinition",
 			Targets: []translate.Target{{Kind: "GatewayClass"}}, Problem: "defines policies that cannot be read",
 		})
 	}

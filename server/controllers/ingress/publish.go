@@ -75,7 +75,7 @@ func (r *reconciler) publishedSecrets() map[string]*corev1.Secret {
 func (r *reconciler) ensureSecret(ctx context.Context, name string, data map[string][]byte, has *corev1.Secret) (err error) {
 	api := r.Client.CoreV1().Secrets(ingressconfig.Namespace)
 	want := &corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{managedByLabel: managedBy}}, Type: ingressconfig.SecretType, Data: data,
+		Name: name, Labels: map[string]string{managedByLabel: managedBy}, Type: ingressconfig.SecretType, Data: data,
 	}
 	if has == nil {
 		if _, err = api.Create(ctx, want, metav1.CreateOptions{}); !apierrors.IsAlreadyExists(err) {

@@ -112,8 +112,8 @@ func targetPorts(g *translate.Gateway) []uint16 { return slices.Sorted(maps.Valu
 // newService returns a service without a selector. ports has the ports of the nodes by its own.
 func newService(namespace, name string, ports map[int32]uint16) *corev1.Service {
 	svc := &corev1.Service{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, Labels: map[string]string{managedByLabel: managedBy}},
-		Spec:       corev1.ServiceSpec{Type: corev1.ServiceTypeClusterIP, IPFamilyPolicy: ptr.To(corev1.IPFamilyPolicyPreferDualStack)},
+		Namespace: namespace, Name: name, Labels: map[string]string{managedByLabel: managedBy},
+		Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeClusterIP, IPFamilyPolicy: ptr.To(corev1.IPFamilyPolicyPreferDualStack)},
 	}
 	for _, port := range slices.Sorted(maps.Keys(ports)) {
 		svc.Spec.Ports = append(svc.Spec.Ports, corev1.ServicePort{
@@ -155,7 +155,7 @@ func gatewayService(g *translate.Gateway) *corev1.Service {
 	svc := newService(from.Namespace, name, nil)
 	svc.Spec.Ports = gatewayPorts(g)
 	makeLoadBalancer(svc)
-	svc.OwnerReferences = []metav1.OwnerReference{{APIVersion: from.APIVersion, Kind: "Gateway", Name: from.Name, UID: from.UID, Controller: ptr.To(true)}}
+	svc.OwnerReferences = []metav1.OwnerReference{{APIVersion: from.APIVersion, Kind: "Gateway", Name: from.Name, UID: from.UID, Controller: new(true)}}
 	infrastructure := ptr.Deref(from.Spec.Infrastructure, gatewayv1.GatewayInfrastructure{})
 	for k, v := range infrastructure.Labels {
 		svc.Labels[string(k)] = cmp.Or(svc.Labels[string(k)], string(v))
@@ -202,10 +202,9 @@ func balancerEndpoint(g *translate.Gateway, svc *corev1.Service, err error, noNo
 // ensureSlices makes the nodes the endpoints of a service.
 func (r *reconciler) ensureSlices(ctx context.Context, svc *corev1.Service, nodes []*corev1.Node, gateway string) (err error) {
 	for _, family := range []discoveryv1.AddressType{discoveryv1.AddressTypeIPv4, discoveryv1.AddressTypeIPv6} {
-		slice := &discoveryv1.EndpointSlice{AddressType: family, ObjectMeta: metav1.ObjectMeta{
+		slice := &discoveryv1.EndpointSlice{AddressType: family,
 			Namespace: svc.Namespace, Name: svc.Name + "-" + strings.ToLower(string(family)), Annotations: map[string]string{gatewayAnnotation: gateway},
-			Labels: map[string]string{discoveryv1.LabelServiceName: svc.Name, discoveryv1.LabelManagedBy: managedBy},
-		}}
+			Labels: map[string]string{discoveryv1.LabelServiceName: svc.Name, discoveryv1.LabelManagedBy: managedBy}}
 		var ports []uint16
 		for _, p := range svc.Spec.Ports {
 			slice.Ports = append(slice.Ports, discoveryv1.EndpointPort{Name: &p.Name, Protocol: &p.Protocol, Port: &p.TargetPort.IntVal})
@@ -215,7 +214,7 @@ func (r *reconciler) ensureSlices(ctx context.Context, svc *corev1.Service, node
 			for _, a := range addressesOf(n, corev1.NodeInternalIP) {
 				if a.Is4() == (family == discoveryv1.AddressTypeIPv4) {
 					slice.Endpoints = append(slice.Endpoints, discoveryv1.Endpoint{
-						Addresses: []string{a.String()}, NodeName: &n.Name, Conditions: discoveryv1.EndpointConditions{Ready: ptr.To(serves(n, ports))},
+						Addresses: []string{a.String()}, NodeName: &n.Name, Conditions: discoveryv1.EndpointConditions{Ready: new(serves(n, ports))},
 					})
 				}
 			}

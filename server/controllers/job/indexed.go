@@ -20,7 +20,7 @@ type intervals [][2]int
 
 func parseIntervals(s string, completions int) intervals {
 	var out intervals
-	for _, part := range strings.Split(s, ",") {
+	for part := range strings.SplitSeq(s, ",") {
 		a, b, ok := strings.Cut(part, "-")
 		first, err := strconv.Atoi(a)
 		if err != nil || first >= completions {

@@ -6,7 +6,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 
@@ -33,7 +32,7 @@ var wellKnown = map[string]string{
 // service returns the service to create.
 func service(addresses []netip.Addr) *corev1.Service {
 	s := &corev1.Service{
-		ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: Name, Labels: wellKnown},
+		Namespace: Namespace, Name: Name, Labels: wellKnown,
 		Spec: corev1.ServiceSpec{
 			Type: corev1.ServiceTypeClusterIP, Ports: ports(), SessionAffinity: corev1.ServiceAffinityNone,
 			ClusterIP: addresses[0].String(), ClusterIPs: texts.Of(addresses), IPFamilyPolicy: ptr.To(corev1.IPFamilyPolicySingleStack),
@@ -62,15 +61,13 @@ func ports() []corev1.ServicePort {
 // slice returns an EndpointSlice that maps the service's address to itself.
 func slice(a netip.Addr) *discoveryv1.EndpointSlice {
 	s := &discoveryv1.EndpointSlice{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: Namespace, Name: sliceName(a),
-			Labels: map[string]string{
-				discoveryv1.LabelServiceName: Name, discoveryv1.LabelManagedBy: managedBy,
-				"k8s-app": "kube-dns", labelProxy: managedBy,
-			},
+		Namespace: Namespace, Name: sliceName(a),
+		Labels: map[string]string{
+			discoveryv1.LabelServiceName: Name, discoveryv1.LabelManagedBy: managedBy,
+			"k8s-app": "kube-dns", labelProxy: managedBy,
 		},
 		AddressType: addressType(a),
-		Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{a.String()}, Conditions: discoveryv1.EndpointConditions{Ready: ptr.To(true)}}},
+		Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{a.String()}, Conditions: discoveryv1.EndpointConditions{Ready: new(true)}}},
 	}
 	for _, p := range ports() {
 		s.Ports = append(s.Ports, discoveryv1.EndpointPort{Name: &p.Name, Protocol: &p.Protocol, Port: &p.Port})

@@ -126,7 +126,7 @@ func (r *reconciler) service(ctx context.Context) error {
 			family = corev1.IPv6Protocol
 		}
 		return services.Create(ctx, r.client, &corev1.Service{
-			ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: metav1.NamespaceDefault, Labels: map[string]string{"provider": "kubernetes", "component": "apiserver"}},
+			Name: name, Namespace: metav1.NamespaceDefault, Labels: map[string]string{"provider": "kubernetes", "component": "apiserver"},
 			Spec: corev1.ServiceSpec{
 				Type: corev1.ServiceTypeClusterIP, ClusterIP: r.ServiceIP.String(), Ports: ports, SessionAffinity: corev1.ServiceAffinityNone,
 				IPFamilies: []corev1.IPFamily{family}, IPFamilyPolicy: ptr.To(corev1.IPFamilyPolicySingleStack),
@@ -164,8 +164,8 @@ func (r *reconciler) publishEndpoints(ctx context.Context, addrs []netip.Addr) e
 	have, err := r.endpoints.Endpoints(metav1.NamespaceDefault).Get(name)
 	if apierrors.IsNotFound(err) {
 		_, err = r.client.CoreV1().Endpoints(metav1.NamespaceDefault).Create(ctx, &corev1.Endpoints{
-			ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: metav1.NamespaceDefault, Labels: map[string]string{labelSkipMirror: "true"}},
-			Subsets:    subsets,
+			Name: name, Namespace: metav1.NamespaceDefault, Labels: map[string]string{labelSkipMirror: "true"},
+			Subsets: subsets,
 		}, metav1.CreateOptions{})
 		if apierrors.IsAlreadyExists(err) {
 			return nil // the cache is stale; its update triggers another reconcile
@@ -188,13 +188,13 @@ func (r *reconciler) publishSlice(ctx context.Context, addrs []netip.Addr) error
 		family = discoveryv1.AddressTypeIPv6
 	}
 	want := &discoveryv1.EndpointSlice{
-		ObjectMeta:  metav1.ObjectMeta{Name: name, Namespace: metav1.NamespaceDefault, Labels: map[string]string{discoveryv1.LabelServiceName: name}},
+		Name: name, Namespace: metav1.NamespaceDefault, Labels: map[string]string{discoveryv1.LabelServiceName: name},
 		AddressType: family,
-		Ports:       []discoveryv1.EndpointPort{{Name: ptr.To("https"), Port: ptr.To(r.Port), Protocol: ptr.To(corev1.ProtocolTCP)}},
+		Ports:       []discoveryv1.EndpointPort{{Name: new("https"), Port: new(r.Port), Protocol: ptr.To(corev1.ProtocolTCP)}},
 	}
 	for _, a := range addrs {
 		want.Endpoints = append(want.Endpoints, discoveryv1.Endpoint{
-			Addresses: []string{a.String()}, NodeName: r.nodeName(a), Conditions: discoveryv1.EndpointConditions{Ready: ptr.To(true)},
+			Addresses: []string{a.String()}, NodeName: r.nodeName(a), Conditions: discoveryv1.EndpointConditions{Ready: new(true)},
 		})
 	}
 	return services.EnsureSlice(ctx, r.client, r.slices, want)

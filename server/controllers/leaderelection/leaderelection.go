@@ -73,7 +73,7 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	namespace, name := candidates[0].Namespace, candidates[0].Spec.LeaseName
 	lease, err := r.leases.Leases(namespace).Get(name)
 	if apierrors.IsNotFound(err) {
-		lease, err = &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}, nil
+		lease, err = &coordinationv1.Lease{Namespace: namespace, Name: name}, nil
 	}
 	if err != nil {
 		return again, err

@@ -80,7 +80,7 @@ func hasDefault(classes []storagev1.StorageClass) bool {
 
 func class(name string) *storagev1.StorageClass {
 	return &storagev1.StorageClass{
-		ObjectMeta: metav1.ObjectMeta{Name: name}, Provisioner: Provisioner, AllowVolumeExpansion: ptr.To(true),
+		Name: name, Provisioner: Provisioner, AllowVolumeExpansion: new(true),
 		ReclaimPolicy: ptr.To(corev1.PersistentVolumeReclaimDelete), VolumeBindingMode: ptr.To(storagev1.VolumeBindingWaitForFirstConsumer),
 	}
 }

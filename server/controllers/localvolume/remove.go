@@ -154,7 +154,7 @@ func (r *reconciler) removeDirectory(ctx context.Context, v *corev1.PersistentVo
 	claim := r.deletedClaim(v)
 	r.eraseStandby(ctx, v, node.Name)
 	err = r.api.Delete(ctx, node.Name, volumeapi.Deletion{
-		Target: volumeapi.Target{Path: volumeapi.PathOf(v)}, Record: volumeapi.RecordOf(claim, v), OnlyEmpty: claim == nil && !wasBound(v),
+		Path: volumeapi.PathOf(v), Record: volumeapi.RecordOf(claim, v), OnlyEmpty: claim == nil && !wasBound(v),
 		SkipTrash: v.Annotations[volumeapi.AnnotationTrash] == "false" || claim != nil && volumeapi.IsEphemeral(claim),
 	})
 	switch {

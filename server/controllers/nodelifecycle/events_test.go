@@ -4,14 +4,13 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/record"
 )
 
 func TestComingAndGoingAreEvents(t *testing.T) {
 	events := record.NewFakeRecorder(10)
 	r := &reconciler{events: events, heartbeats: map[string]heartbeat{}}
-	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
+	n := &corev1.Node{Name: "n1"}
 	ignore := func(string) {}
 	r.onNode(nil, n, ignore)
 	r.onNode(n, n, ignore)

@@ -50,7 +50,7 @@ func (r *reconciler) attach(ctx context.Context, s *state, name string, n *need)
 	}
 	driver, _ := volumes.Attachable(n.volume)
 	_, err := r.client.StorageV1().VolumeAttachments().Create(ctx, &storagev1.VolumeAttachment{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: storagev1.VolumeAttachmentSpec{
 			Attacher: driver, NodeName: s.name, Source: storagev1.VolumeAttachmentSource{PersistentVolumeName: &n.volume.Name},
 		},

@@ -11,7 +11,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"skiff/server/controllers/reconcile"
 )
@@ -115,7 +114,7 @@ func recycler(v *corev1.PersistentVolume) *corev1.Pod {
 	}
 	spec := corev1.PodSpec{
 		RestartPolicy:         corev1.RestartPolicyNever,
-		ActiveDeadlineSeconds: ptr.To(max(deadline, v.Spec.Capacity.Storage().Value()>>30*30)),
+		ActiveDeadlineSeconds: new(max(deadline, v.Spec.Capacity.Storage().Value()>>30*30)),
 		Volumes:               []corev1.Volume{{Name: "vol", VolumeSource: source}},
 		Containers: []corev1.Container{{
 			Name: "pv-recycler", Image: recyclerImage, Command: []string{"/bin/sh", "-c", scrub},
@@ -125,5 +124,5 @@ func recycler(v *corev1.PersistentVolume) *corev1.Pod {
 	if a := v.Spec.NodeAffinity; a != nil && a.Required != nil {
 		spec.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{RequiredDuringSchedulingIgnoredDuringExecution: a.Required}}
 	}
-	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: recyclerPrefix + v.Name}, Spec: spec}
+	return &corev1.Pod{Namespace: metav1.NamespaceDefault, Name: recyclerPrefix + v.Name, Spec: spec}
 }

@@ -13,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
-	"k8s.io/utils/ptr"
 
 	"skiff/server/controllers/reconcile/pods"
 )
@@ -104,7 +103,7 @@ func (r *run) resource(ctx context.Context, t *Target, selector labels.Selector,
 		return fail(err)
 	}
 	counted := group(pods, usage, name, r.clock.Now()).counted
-	value := autoscalingv2.MetricValueStatus{AverageValue: ptr.To(*resource.NewMilliQuantity(counted.average(), formatOf(name)))}
+	value := autoscalingv2.MetricValueStatus{AverageValue: new(*resource.NewMilliQuantity(counted.average(), formatOf(name)))}
 	if target.AverageValue != nil {
 		replicas, err := r.replicasFor(pods, usage, name, t.Scale.Spec.Replicas, average(target.AverageValue.MilliValue()))
 		if err != nil {

@@ -60,7 +60,7 @@ func (a annotationMetrics) Usage(ctx context.Context, namespace string, pods lab
 	var out []metricsv1beta1.PodMetrics
 	for name, s := range values {
 		out = append(out, metricsv1beta1.PodMetrics{
-			ObjectMeta: metav1.ObjectMeta{Name: name}, Timestamp: metav1.NewTime(s.at),
+			Name: name, Timestamp: metav1.NewTime(s.at),
 			Containers: []metricsv1beta1.ContainerMetrics{{Name: "main", Usage: corev1.ResourceList{corev1.ResourceCPU: *resource.NewMilliQuantity(s.value, resource.DecimalSI)}}},
 		})
 	}
@@ -112,7 +112,7 @@ func (c *countedMetrics) Usage(context.Context, string, labels.Selector) ([]metr
 // TestManyMetrics checks that an autoscaler with many metrics does not read the usage of its pods for each of them.
 func TestManyMetrics(t *testing.T) {
 	metrics := &countedMetrics{}
-	r := run{reconciler: &reconciler{Config: Config{Metrics: metrics}}, hpa: &autoscalingv2.HorizontalPodAutoscaler{}}
+	r := run{reconciler: &reconciler{Metrics: metrics}, hpa: &autoscalingv2.HorizontalPodAutoscaler{}}
 	for range 1000 {
 		if _, _, err := r.resource(t.Context(), nil, labels.Everything(), corev1.ResourceCPU, "", autoscalingv2.MetricTarget{}); err == nil {
 			t.Fatal("no error")

@@ -60,7 +60,7 @@ func (r *run) scale(ctx context.Context) {
 		r.setCondition(autoscalingv2.ScaledToZero, false, "NotScaledToZero", "the HPA controller did not scale the workload to zero")
 	}
 	r.setStatus(current, desired, statuses)
-	r.hpa.Status.LastScaleTime = ptr.To(metav1.NewTime(r.clock.Now()))
+	r.hpa.Status.LastScaleTime = new(metav1.NewTime(r.clock.Now()))
 }
 
 // desired returns the number of replicas that the target should have, and why. ok is false if that is
@@ -177,7 +177,7 @@ func (r *run) warn(reason, message string) {
 func (r *run) setStatus(current, desired int32, metrics []autoscalingv2.MetricStatus) {
 	s := &r.hpa.Status
 	s.CurrentReplicas, s.DesiredReplicas, s.CurrentMetrics = current, desired, metrics
-	s.ObservedGeneration = ptr.To(r.hpa.Generation)
+	s.ObservedGeneration = new(r.hpa.Generation)
 }
 
 func (r *run) setCondition(kind autoscalingv2.HorizontalPodAutoscalerConditionType, value bool, reason, message string) {

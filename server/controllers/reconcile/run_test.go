@@ -24,7 +24,7 @@ func run(t *testing.T, log *strings.Builder, f reconcile.Func) {
 	synctest.Test(t, func(t *testing.T) {
 		e := controllertest.NewEnv(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		_, err := e.Client.CoreV1().ConfigMaps("ns").Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "a"}}, metav1.CreateOptions{})
+		_, err := e.Client.CoreV1().ConfigMaps("ns").Create(ctx, &corev1.ConfigMap{Name: "a"}, metav1.CreateOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/utils/ptr"
 
 	"skiff/server/controllers/reconcile/pods"
 )
@@ -20,7 +19,7 @@ func newStatus(rs *appsv1.ReplicaSet, active, terminating []*corev1.Pod, manageE
 	status := appsv1.ReplicaSetStatus{
 		ObservedGeneration:  rs.Generation,
 		Replicas:            int32(len(active)),
-		TerminatingReplicas: ptr.To(int32(len(terminating))),
+		TerminatingReplicas: new(int32(len(terminating))),
 		Conditions:          slices.Clone(rs.Status.Conditions),
 	}
 	template := labels.Set(rs.Spec.Template.Labels).AsSelectorPreValidated()

@@ -124,11 +124,9 @@ func (r *reconciler) createClaim(ctx context.Context, pod *corev1.Pod, entry *co
 		return nil, missingTemplateError{fmt.Errorf("resource claim template %q: %w", *entry.ResourceClaimTemplateName, err)}
 	}
 	claim := &resourcev1.ResourceClaim{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: name, Labels: template.Spec.Labels, Annotations: maps.Clone(template.Spec.Annotations),
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID, Controller: new(true)}},
-		},
-		Spec: template.Spec.Spec,
+		Name: name, Labels: template.Spec.Labels, Annotations: maps.Clone(template.Spec.Annotations),
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID, Controller: new(true)}},
+		Spec:            template.Spec.Spec,
 	}
 	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, resourcev1.PodResourceClaimAnnotation, entry.Name)
 	if claim, err = r.client.ResourceV1().ResourceClaims(pod.Namespace).Create(ctx, claim, metav1.CreateOptions{}); err != nil {

@@ -68,8 +68,8 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	switch {
 	case apierrors.IsNotFound(err):
 		_, err = r.client.CoreV1().ConfigMaps(key).Create(ctx, &corev1.ConfigMap{
-			ObjectMeta: metav1.ObjectMeta{Name: Name, Namespace: key, Annotations: map[string]string{annotation: description}},
-			Data:       data,
+			Name: Name, Namespace: key, Annotations: map[string]string{annotation: description},
+			Data: data,
 		}, metav1.CreateOptions{})
 	case err != nil:
 	case maps.Equal(have.Data, data) && have.Annotations[annotation] != "":

@@ -100,7 +100,7 @@ func hasHandler(node *corev1.Node, name string) bool {
 
 func class(rt ociruntime.Runtime) *nodev1.RuntimeClass {
 	c := &nodev1.RuntimeClass{
-		ObjectMeta: metav1.ObjectMeta{Name: rt.Class}, Handler: rt.Handler,
+		Name: rt.Class, Handler: rt.Handler,
 		Scheduling: &nodev1.Scheduling{NodeSelector: map[string]string{labelPrefix + rt.Handler: "true"}},
 	}
 	if rt.VM {

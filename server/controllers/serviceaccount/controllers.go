@@ -23,7 +23,7 @@ func NewForControllers(client kubernetes.Interface, f informers.Factory, names [
 			return reconcile.Result{}, err
 		}
 		_, err := client.CoreV1().ServiceAccounts(metav1.NamespaceSystem).Create(ctx, &corev1.ServiceAccount{
-			ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{identity.AccountLabel: "true"}},
+			Name: name, Labels: map[string]string{identity.AccountLabel: "true"},
 		}, metav1.CreateOptions{})
 		if apierrors.IsAlreadyExists(err) {
 			err = nil

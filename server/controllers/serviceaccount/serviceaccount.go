@@ -51,7 +51,7 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	if _, err := r.accounts.ServiceAccounts(key).Get(name); !apierrors.IsNotFound(err) {
 		return reconcile.Result{}, err
 	}
-	sa := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: key}}
+	sa := &corev1.ServiceAccount{Name: name, Namespace: key}
 	_, err = r.client.CoreV1().ServiceAccounts(key).Create(ctx, sa, metav1.CreateOptions{})
 	if apierrors.IsAlreadyExists(err) || apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) || apierrors.IsNotFound(err) {
 		return reconcile.Result{}, nil

@@ -105,7 +105,7 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 		}
 		// Like upstream, the API server creates it, from its flags.
 		_, err = r.client.NetworkingV1().ServiceCIDRs().Create(identity.With(ctx, identity.APIServer), &networkingv1.ServiceCIDR{
-			ObjectMeta: metav1.ObjectMeta{Name: defaultName}, Spec: networkingv1.ServiceCIDRSpec{CIDRs: r.want},
+			Name: defaultName, Spec: networkingv1.ServiceCIDRSpec{CIDRs: r.want},
 		}, metav1.CreateOptions{})
 		if apierrors.IsAlreadyExists(err) {
 			err = nil

@@ -71,9 +71,8 @@ func (p *plan) updateStorage(pod *corev1.Pod) {
 	own := map[string]bool{}
 	for _, t := range p.set.Spec.VolumeClaimTemplates {
 		own[t.Name] = true
-		volumes = append(volumes, corev1.Volume{Name: t.Name, VolumeSource: corev1.VolumeSource{
-			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: p.claimName(t.Name, pod)},
-		}})
+		volumes = append(volumes, corev1.Volume{Name: t.Name,
+			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: p.claimName(t.Name, pod)}})
 	}
 	for _, v := range pod.Spec.Volumes {
 		if !own[v.Name] {

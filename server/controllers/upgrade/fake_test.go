@@ -73,18 +73,18 @@ func newWorld(t *testing.T, names string) *world {
 	w := &world{
 		t: t, clock: clocktesting.NewFakeClock(time.Date(2027, time.March, 1, 12, 0, 0, 0, time.UTC)), id: "store", shared: []string{"amd64", "arm"},
 		nodes:  cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil),
-		object: &Upgrade{ObjectMeta: metav1.ObjectMeta{UID: "uid", Generation: 1}, Spec: Spec{Version: to, TimeoutSeconds: 300}},
+		object: &Upgrade{UID: "uid", Generation: 1, Spec: Spec{Version: to, TimeoutSeconds: 300}},
 	}
 	for i, name := range strings.Fields(names) {
 		server := name[0] == 's' || name[0] == 'w'
-		b := &box{Peer: Peer{Name: name, Server: server, Voter: server, Witness: name[0] == 'w', Self: i == 0}, state: upgrade.State{Version: from, Arch: "amd64", Ready: true}}
+		b := &box{Name: name, Server: server, Voter: server, Witness: name[0] == 'w', Self: i == 0, state: upgrade.State{Version: from, Arch: "amd64", Ready: true}}
 		if name == "arm" {
 			b.state.Arch = name
 		}
 		w.boxes = append(w.boxes, b)
 		_ = w.nodes.Add(&corev1.Node{
-			ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"name": name}},
-			Status:     corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}},
+			Name: name, Labels: map[string]string{"name": name},
+			Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}},
 		})
 	}
 	w.elect(upgrade.Archives(t.TempDir()))
@@ -102,7 +102,7 @@ func (w *world) giveLeaderArchive() {
 
 // elect starts a controller that remembers nothing.
 func (w *world) elect(archives upgrade.Archives) {
-	w.r = &reconciler{Config: Config{Cluster: w, Archives: archives}, client: Client{w}, nodes: corelisters.NewNodeLister(w.nodes), clock: w.clock}
+	w.r = &reconciler{Cluster: w, Archives: archives, client: Client{w}, nodes: corelisters.NewNodeLister(w.nodes), clock: w.clock}
 }
 
 func (w *world) archive(arch string) []byte {

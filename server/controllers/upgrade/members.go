@@ -75,7 +75,7 @@ func (s *step) findMembers(ctx context.Context, agents labels.Selector) error {
 	servers := s.members
 	for _, n := range nodes {
 		if !slices.ContainsFunc(servers, func(m *member) bool { return m.Name == n.Name }) {
-			s.members = append(s.members, &member{Peer: Peer{Name: n.Name}})
+			s.members = append(s.members, &member{Name: n.Name})
 			if !nodeutil.IsReady(n) {
 				s.members[len(s.members)-1].err = errNodeNotReady
 			}

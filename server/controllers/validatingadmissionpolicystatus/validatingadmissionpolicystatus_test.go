@@ -56,7 +56,7 @@ func TestTypeChecking(t *testing.T) {
 	const deployments = `matchConstraints: {resourceRules: [{apiGroups: [apps, example.com], apiVersions: [v1], operations: [CREATE], resources: [deployments, deployments/scale]}]}, `
 	synctest.Test(t, func(t *testing.T) {
 		client := start(t).AdmissionregistrationV1().ValidatingAdmissionPolicies()
-		policy := &admissionv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: "p"}}
+		policy := &admissionv1.ValidatingAdmissionPolicy{Name: "p"}
 		for i, c := range []struct{ spec, want string }{
 			{deployments + `validations: [{expression: "object.spec.replicas > 1"}]`, ""},
 			{deployments + `validations: [{expression: "true"}, {expression: "object.replicas > 1"}]`,

@@ -151,7 +151,7 @@ func (b *backupRun) save(ctx context.Context, repo *volumerepo.Repository, sameD
 	if len(list) > 0 && list[len(list)-1].Number() > 0 {
 		previous = list[len(list)-1]
 	}
-	job := volumedata.JobRequest{Volume: b.v.path(), Job: backupjob.Job{Hooks: true, MaxFreeze: b.v.policy.MaxFreeze, Background: !b.requested}}
+	job := volumedata.JobRequest{Volume: b.v.path(), Hooks: true, MaxFreeze: b.v.policy.MaxFreeze, Background: !b.requested}
 	if !b.requested {
 		job.Bandwidth = b.target.Volumes.Bandwidth
 	}

@@ -69,7 +69,7 @@ func (r *reconciler) restoreImages(ctx context.Context, node, current string) er
 		return err
 	}
 	return r.inTurn(ctx, node, orderLane, func() error {
-		_, err := repo.RunOn(ctx, node, volumedata.JobRequest{Images: true, Job: backupjob.Job{Operation: backupjob.Dump, Tree: snapshot.Tree}}, nil)
+		_, err := repo.RunOn(ctx, node, volumedata.JobRequest{Images: true, Operation: backupjob.Dump, Tree: snapshot.Tree}, nil)
 		return err
 	})
 }
@@ -99,7 +99,7 @@ func (r *reconciler) saveImages(ctx context.Context, node, name, images string) 
 	}
 	return r.inTurn(ctx, node, regularLane, func() error {
 		return repo.Locked(ctx, false, func(repo *volumerepo.Repository) error {
-			s, _, err := repo.Capture(ctx, node, volumedata.JobRequest{Images: true, Job: backupjob.Job{Background: true, Bandwidth: target.Volumes.Bandwidth}}, previous, nil)
+			s, _, err := repo.Capture(ctx, node, volumedata.JobRequest{Images: true, Background: true, Bandwidth: target.Volumes.Bandwidth}, previous, nil)
 			if s.Tags = append(s.Tags, "images="+images); err == nil {
 				err = repo.Add(ctx, &s, previous, nil)
 			}

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
 	"skiff/internal/protocol/volumeapi"
@@ -48,7 +47,7 @@ func TestLateNode(t *testing.T) {
 		"disk missing":              {volumedata.Report{Incomplete: true}, volumedata.Status{Elsewhere: "late"}, "late", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			first := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "first"}}
+			first := &corev1.Node{Name: "first"}
 			pv := volumeapi.NewVolume("pv", &corev1.PersistentVolumeClaim{}, first, "/volumes/pv")
 			volumedata.SetStatus(pv, tc.status)
 			v := &volume{PersistentVolume: pv, status: tc.status, node: first.Name}

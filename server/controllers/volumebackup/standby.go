@@ -61,7 +61,7 @@ func (c *replica) receive(ctx context.Context, job volumedata.JobRequest) (time.
 
 // apply makes the files those of the latest snapshot.
 func (c *replica) apply(ctx context.Context, background bool) error {
-	job := volumedata.JobRequest{Place: c.Source.Place, Job: backupjob.Job{Operation: backupjob.Restore, Tree: c.latest.Tree, Background: background}}
+	job := volumedata.JobRequest{Place: c.Source.Place, Operation: backupjob.Restore, Tree: c.latest.Tree, Background: background}
 	_, err := c.RunOn(ctx, job.Place.Node, job, c.progress)
 	return err
 }
@@ -72,9 +72,8 @@ func (c *replica) prune(ctx context.Context, parts uint32) error {
 	if len(trees) == 0 { // the first copy resumes with what is there
 		return nil
 	}
-	job := volumedata.JobRequest{Place: c.Source.Place, Job: backupjob.Job{
-		Operation: backupjob.Maintain, Background: true, Maintenance: restic.Maintenance{Trees: trees, Parts: parts},
-	}}
+	job := volumedata.JobRequest{Place: c.Source.Place,
+		Operation: backupjob.Maintain, Background: true, Maintenance: restic.Maintenance{Trees: trees, Parts: parts}}
 	_, err := c.RunOn(ctx, job.Place.Node, job, nil)
 	return err
 }
@@ -200,7 +199,7 @@ func (r *reconciler) refreshStandby(ctx context.Context, v *volume) error {
 
 func (c *replica) refresh(ctx context.Context) (time.Time, error) {
 	before := c.latest
-	at, err := c.receive(ctx, volumedata.JobRequest{Job: backupjob.Job{MaxFreeze: c.v.policy.MaxFreeze, Background: true}})
+	at, err := c.receive(ctx, volumedata.JobRequest{MaxFreeze: c.v.policy.MaxFreeze, Background: true})
 	if err != nil {
 		if news := message(err) != c.v.status.Standby.Error; news && !before.ID.IsZero() {
 			_ = c.apply(ctx, true) // the loss of the volume's node may have interrupted that

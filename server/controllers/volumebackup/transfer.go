@@ -262,7 +262,7 @@ func (t *transfer) commit(ctx context.Context) error {
 		}
 		switch s.Standby.Fenced = false; {
 		case t.To.Is(s.Standby.Place):
-			s.Standby = volumedata.Standby{Place: volumedata.Place{Node: from, Area: volumedata.Replicas, Parent: filepath.Dir(oldPath), Name: t.To.Name}}
+			s.Standby = volumedata.Standby{Node: from, Area: volumedata.Replicas, Parent: filepath.Dir(oldPath), Name: t.To.Name}
 		case t.Kind != volumedata.Move || s.Standby.Node == to.Name: // it may have the only copy of what was replaced
 			s.Standby = volumedata.Standby{}
 		}

@@ -125,7 +125,7 @@ func (r *reconciler) take(ctx context.Context, repo *volumerepo.Repository, v *c
 	if err != nil || len(list) >= maxSnapshots {
 		return previous, cmp.Or(err, fmt.Errorf("the volume has %d snapshots: delete some", len(list)))
 	}
-	job := volumedata.JobRequest{Volume: volumeapi.PathOf(v), Place: repo.Source.Place, Job: backupjob.Job{MaxFreeze: r.maxFreeze(v), Background: true}}
+	job := volumedata.JobRequest{Volume: volumeapi.PathOf(v), Place: repo.Source.Place, MaxFreeze: r.maxFreeze(v), Background: true}
 	s, result, err := repo.Capture(ctx, repo.Source.Place.Node, job, previous, nil)
 	if err = cmp.Or(err, volumerepo.CheckConsistent(job, result)); err != nil {
 		return s, err

@@ -123,7 +123,7 @@ func (r *reconciler) createContent(ctx context.Context, s *object) (*object, err
 	if err := r.patch(ctx, volumeSnapshots, s, fields{"spec": fields{"volumeSnapshotClassName": own[i].Name}}); err != nil {
 		return nil, err
 	}
-	c := &object{ObjectMeta: metav1.ObjectMeta{Name: contentName(s), Finalizers: []string{finalizer}}, Spec: spec{
+	c := &object{Name: contentName(s), Finalizers: []string{finalizer}, Spec: spec{
 		class: own[i].class, ClassName: own[i].Name,
 		Snapshot: corev1.ObjectReference{APIVersion: groupVersion.String(), Kind: "VolumeSnapshot", Namespace: s.Namespace, Name: s.Name, UID: s.UID},
 	}}

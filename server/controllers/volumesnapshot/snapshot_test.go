@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	dynamicfake "k8s.io/client-go/dynamic/fake"
 	"k8s.io/client-go/kubernetes/fake"
@@ -29,15 +28,15 @@ func TestStatusOfOthers(t *testing.T) {
 		"local, seen by another, content is gone": {finalizers: []string{common, finalizer}, ready: true, wantError: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := &reconciler{Config: Config{Client: fake.NewClientset(), Dynamic: dynamicfake.NewSimpleDynamicClient(runtime.NewScheme())}}
-			s := &object{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "db", UID: "1", Finalizers: test.finalizers}, Status: status{Ready: test.ready}}
+			r := &reconciler{Client: fake.NewClientset(), Dynamic: dynamicfake.NewSimpleDynamicClient(runtime.NewScheme())}
+			s := &object{Namespace: "shop", Name: "db", UID: "1", Finalizers: test.finalizers, Status: status{Ready: test.ready}}
 			s.Spec.Source.Content = "db"
 			if err := r.create(t.Context(), volumeSnapshots, "VolumeSnapshot", s); err != nil {
 				t.Fatal(err)
 			}
 			if test.driver != "" {
 				if err := r.create(t.Context(), contents, "VolumeSnapshotContent", &object{
-					ObjectMeta: metav1.ObjectMeta{Name: "db"}, Status: status{Ready: true},
+					Name: "db", Status: status{Ready: true},
 					Spec: spec{class: class{Driver: test.driver}, Snapshot: corev1.ObjectReference{Namespace: "shop", Name: "db", UID: "1"}},
 				}); err != nil {
 					t.Fatal(err)

@@ -222,7 +222,7 @@ func (r *reconciler) ensureClass(ctx context.Context, name string) (reconcile.Re
 	}
 	if err == nil && len(own) == 0 {
 		err = r.create(ctx, classes, "VolumeSnapshotClass", &object{
-			ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{defaultClass: "true"}}, class: class{volumeapi.Provisioner, "Delete"},
+			Name: name, Annotations: map[string]string{defaultClass: "true"}, class: class{volumeapi.Provisioner, "Delete"},
 		})
 	}
 	return reconcile.Result{}, err

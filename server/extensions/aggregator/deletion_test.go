@@ -41,8 +41,8 @@ func (s *toyStore) add(name string, owners ...metav1.OwnerReference) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.toys = append(s.toys, metav1.PartialObjectMetadata{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "meta.k8s.io/v1", Kind: "PartialObjectMetadata"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: "nursery", Name: name, UID: types.UID(name), OwnerReferences: owners},
+		APIVersion: "meta.k8s.io/v1", Kind: "PartialObjectMetadata",
+		Namespace: "nursery", Name: name, UID: types.UID(name), OwnerReferences: owners,
 	})
 }
 
@@ -66,11 +66,11 @@ func (s *toyStore) mux() *http.ServeMux {
 		json.NewEncoder(w).Encode(body)
 	}
 	fail := func(w http.ResponseWriter, code int, reason metav1.StatusReason, name string) {
-		send(w, code, metav1.Status{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}, Status: metav1.StatusFailure, Code: int32(code), Reason: reason, Details: &metav1.StatusDetails{Name: name}})
+		send(w, code, metav1.Status{APIVersion: "v1", Kind: "Status", Status: metav1.StatusFailure, Code: int32(code), Reason: reason, Details: &metav1.StatusDetails{Name: name}})
 	}
 	list := func(w http.ResponseWriter, r *http.Request) {
 		if !r.URL.Query().Has("watch") {
-			send(w, http.StatusOK, metav1.PartialObjectMetadataList{TypeMeta: metav1.TypeMeta{APIVersion: "meta.k8s.io/v1", Kind: "PartialObjectMetadataList"}, Items: s.all()})
+			send(w, http.StatusOK, metav1.PartialObjectMetadataList{APIVersion: "meta.k8s.io/v1", Kind: "PartialObjectMetadataList", Items: s.all()})
 		} else if r.URL.Query().Has("sendInitialEvents") {
 			fail(w, http.StatusUnprocessableEntity, metav1.StatusReasonInvalid, "")
 		} else {

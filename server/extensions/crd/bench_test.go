@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"skiff/store"
@@ -34,9 +33,9 @@ func (s *server) storeLargeDefinitions(n int) {
 	for i := range n {
 		names, group := apiextensionsv1.CustomResourceDefinitionNames{Plural: fmt.Sprint("things", i), Kind: fmt.Sprint("Thing", i)}, fmt.Sprintf("g%d.example.com", i/8)
 		d := &apiextensionsv1.CustomResourceDefinition{
-			ObjectMeta: metav1.ObjectMeta{Name: names.Plural + "." + group, UID: types.UID(names.Kind)},
-			Spec:       apiextensionsv1.CustomResourceDefinitionSpec{Group: group, Names: names, Versions: []apiextensionsv1.CustomResourceDefinitionVersion{version, beta}},
-			Status:     apiextensionsv1.CustomResourceDefinitionStatus{AcceptedNames: names},
+			Name: names.Plural + "." + group, UID: types.UID(names.Kind),
+			Spec:   apiextensionsv1.CustomResourceDefinitionSpec{Group: group, Names: names, Versions: []apiextensionsv1.CustomResourceDefinitionVersion{version, beta}},
+			Status: apiextensionsv1.CustomResourceDefinitionStatus{AcceptedNames: names},
 		}
 		setCondition(d, apiextensionsv1.Established, true, "InitialNamesAccepted", "the initial names have been accepted")
 		value, err := d.Marshal()

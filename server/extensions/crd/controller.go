@@ -73,7 +73,7 @@ func (c *controller) updateStatus(ctx context.Context, d *definition, change fun
 		return nil
 	}
 	crd.ResourceVersion = strconv.FormatInt(item.Revision, 10)
-	envelope := runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: apiextensionsv1.SchemeGroupVersion.String(), Kind: "CustomResourceDefinition"}}
+	envelope := runtime.Unknown{APIVersion: apiextensionsv1.SchemeGroupVersion.String(), Kind: "CustomResourceDefinition"}
 	if envelope.Raw, err = crd.Marshal(); err != nil {
 		return err
 	}

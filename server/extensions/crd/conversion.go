@@ -125,8 +125,8 @@ func (w *webhook) review(ctx context.Context, objects [][]byte, apiVersion strin
 		return err
 	}
 	sent := &apiextensionsv1.ConversionReview{
-		TypeMeta: metav1.TypeMeta{APIVersion: apiextensionsv1.GroupName + "/" + w.reviewVersions[i], Kind: "ConversionReview"},
-		Request:  &apiextensionsv1.ConversionRequest{UID: uuid.NewUUID(), DesiredAPIVersion: apiVersion},
+		APIVersion: apiextensionsv1.GroupName + "/" + w.reviewVersions[i], Kind: "ConversionReview",
+		Request: &apiextensionsv1.ConversionRequest{UID: uuid.NewUUID(), DesiredAPIVersion: apiVersion},
 	}
 	for _, js := range objects {
 		sent.Request.Objects = append(sent.Request.Objects, runtime.RawExtension{Raw: js})

@@ -140,7 +140,7 @@ func (m *Manager) list(ctx context.Context) error {
 	}
 	// The filter sees the values without a copy being made. They can add up to hundreds of megabytes.
 	list, err := m.cfg.Store.List(ctx, prefix, store.ListOptions{
-		ReadOptions: store.ReadOptions{Stale: true},
+		Stale: true,
 		Filter: func(key string, value []byte, revision int64) bool {
 			if d := m.decode(key, value, revision); d != nil {
 				changes[d.Name] = d

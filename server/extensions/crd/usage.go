@@ -137,7 +137,7 @@ func (u *Usage) isEmpty(ctx context.Context, d *definition) bool {
 		}
 		u.cursor = cursor
 	}
-	list, err := u.keys.List(ctx, registry.KeyPrefix(d.resource()), store.ListOptions{ReadOptions: store.ReadOptions{Stale: true}, Limit: 1})
+	list, err := u.keys.List(ctx, registry.KeyPrefix(d.resource()), store.ListOptions{Stale: true, Limit: 1})
 	return err == nil && len(list.Items) == 0
 }
 

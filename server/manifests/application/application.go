@@ -126,7 +126,7 @@ type conversion struct {
 
 func (c *Converter) convertFor(ctx context.Context, s Source, node string) (*Converted, error) {
 	// The project is named after the folder, not after the target of a link.
-	app := &Converted{App: fileset.App{Node: node, Dir: filepath.Join(filepath.Dir(s.Path), path.Base(s.Name))}}
+	app := &Converted{Node: node, Dir: filepath.Join(filepath.Dir(s.Path), path.Base(s.Name))}
 	if node != c.Server && s.Stored != nil {
 		app.Dir = filepath.Join(filepath.Dir(s.Stored.Dir), path.Base(s.Name))
 	}

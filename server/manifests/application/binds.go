@@ -185,15 +185,15 @@ func (v *conversion) addClaims(objects []*unstructured.Unstructured) ([]*unstruc
 // standFor returns the volume and the claim for a folder.
 func (v *conversion) standFor(folder, name string) []any {
 	claim := &corev1.PersistentVolumeClaim{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolumeClaim"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: v.Namespace, Name: name, Labels: map[string]string{compose.ProjectLabel: v.Namespace}},
+		APIVersion: "v1", Kind: "PersistentVolumeClaim",
+		Namespace: v.Namespace, Name: name, Labels: map[string]string{compose.ProjectLabel: v.Namespace},
 		Spec: corev1.PersistentVolumeClaimSpec{
 			AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}, StorageClassName: new(""), VolumeName: volumeName(v.Namespace, name),
 			Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(nominalSize)}},
 		},
 	}
 	path := filepath.Join(v.DataDir, datadir.VolumesDir, volumedata.DirectoryName(v.Namespace, name, claim.Spec.VolumeName))
-	pv := volumeapi.NewVolume(claim.Spec.VolumeName, claim, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: v.Node}}, path)
+	pv := volumeapi.NewVolume(claim.Spec.VolumeName, claim, &corev1.Node{Name: v.Node}, path)
 	volumeapi.MakeHostPath(pv)
 	pv.TypeMeta, pv.Annotations[volumeapi.AnnotationFolder] = metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolume"}, folder
 	if name == folderClaim {

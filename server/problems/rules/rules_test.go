@@ -48,7 +48,7 @@ func snapshot(t *testing.T, text string) *Cluster {
 	in := struct {
 		Cluster
 		Event corev1.Event
-	}{Cluster: Cluster{Now: time.Now(), Self: "a"}}
+	}{Now: time.Now(), Self: "a"}
 	text = regexp.MustCompile(`@\d+[smh]`).ReplaceAllStringFunc(text, func(age string) string {
 		d, _ := time.ParseDuration(age[1:])
 		return strconv.Quote(in.Now.Add(-d).Format(time.RFC3339))
@@ -65,7 +65,7 @@ func snapshot(t *testing.T, text string) *Cluster {
 func TestTenThousandFailingPods(t *testing.T) {
 	c := snapshot(t, "pods: [{metadata: {namespace: quiet, name: p}, status: {phase: Failed}}]")
 	for i := range 10_000 {
-		c.Pods = append(c.Pods, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "loud", Name: fmt.Sprint(i)}, Status: c.Pods[0].Status})
+		c.Pods = append(c.Pods, &corev1.Pod{Namespace: "loud", Name: fmt.Sprint(i), Status: c.Pods[0].Status})
 	}
 	Sort(c.Pods)
 	if rest := Evaluate(c).Problems[maxOfNamespace:]; len(rest) != 2 || rest[0].Subject.Namespace != "quiet" || !strings.HasPrefix(rest[1].Cause, "9980 more") {

@@ -206,7 +206,7 @@ func schemaWarnings(d *definition) []string {
 	version := environment.DefaultCompatibilityVersion()
 	visit := func(s *apiextensions.JSONSchemaProps) bool {
 		if s.Format != "" {
-			typed := &spec.Schema{SchemaProps: spec.SchemaProps{Format: s.Format, Type: []string{s.Type}}}
+			typed := &spec.Schema{Format: s.Format, Type: []string{s.Type}}
 			for _, format := range schemavalidation.GetUnrecognizedFormats(typed, version) {
 				formats = append(formats, fmt.Sprintf("unrecognized format %q", format))
 			}

@@ -26,14 +26,12 @@ func newScale(meta *metav1.ObjectMeta, selector *metav1.LabelSelector, desired *
 		return nil, err
 	}
 	scale := &autoscalingv1.Scale{
-		ObjectMeta: metav1.ObjectMeta{
-			Name:              meta.Name,
-			Namespace:         meta.Namespace,
-			UID:               meta.UID,
-			ResourceVersion:   meta.ResourceVersion,
-			CreationTimestamp: meta.CreationTimestamp,
-		},
-		Status: autoscalingv1.ScaleStatus{Replicas: current, Selector: s.String()},
+		Name:              meta.Name,
+		Namespace:         meta.Namespace,
+		UID:               meta.UID,
+		ResourceVersion:   meta.ResourceVersion,
+		CreationTimestamp: meta.CreationTimestamp,
+		Status:            autoscalingv1.ScaleStatus{Replicas: current, Selector: s.String()},
 	}
 	scale.Spec.Replicas = ptr.Deref(desired, scale.Spec.Replicas)
 	return scale, nil

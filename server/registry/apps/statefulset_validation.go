@@ -170,9 +170,8 @@ func statefulSetPodTemplate(spec *appsv1.StatefulSetSpec) *corev1.PodTemplateSpe
 			continue
 		}
 		claimed[name] = true
-		volumes = append(volumes, corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{
-			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: name},
-		}})
+		volumes = append(volumes, corev1.Volume{Name: name,
+			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: name}})
 	}
 	for _, v := range t.Spec.Volumes {
 		if !claimed[v.Name] {

@@ -92,8 +92,8 @@ func (d Deps) reviewSelf(ctx context.Context, obj runtime.Object, _ *metav1.Crea
 		return nil, apierrors.NewBadRequest("no user present on request")
 	}
 	return &authenticationv1.SelfSubjectReview{
-		ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.Now()},
-		Status:     authenticationv1.SelfSubjectReviewStatus{UserInfo: userInfo(u)},
+		CreationTimestamp: metav1.Now(),
+		Status:            authenticationv1.SelfSubjectReviewStatus{UserInfo: userInfo(u)},
 	}, nil
 }
 

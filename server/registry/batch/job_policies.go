@@ -2,6 +2,7 @@ package batch
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,10 +27,8 @@ func validateOneOf[T ~string](v T, supported []T, fld *field.Path) field.ErrorLi
 	if v == "" {
 		return field.ErrorList{field.Required(fld, fmt.Sprintf("valid values: %q", supported))}
 	}
-	for _, s := range supported {
-		if v == s {
-			return nil
-		}
+	if slices.Contains(supported, v) {
+		return nil
 	}
 	return field.ErrorList{field.NotSupported(fld, v, supported)}
 }

@@ -3,6 +3,7 @@ package batch
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -198,10 +199,8 @@ func validateReplacementPolicy(spec *batchv1.JobSpec, fld *field.Path) field.Err
 		// supported.
 		supported = supported[:1]
 	}
-	for _, p := range supported {
-		if *spec.PodReplacementPolicy == p {
-			return nil
-		}
+	if slices.Contains(supported, *spec.PodReplacementPolicy) {
+		return nil
 	}
 	return field.ErrorList{field.NotSupported(fld, *spec.PodReplacementPolicy, supported)}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"skiff/server/registry"
 	"skiff/server/registry/table"
@@ -56,5 +55,5 @@ func componentStatus(name string, err error) *corev1.ComponentStatus {
 	if err != nil {
 		c.Status, c.Message, c.Error = corev1.ConditionFalse, "", err.Error()
 	}
-	return &corev1.ComponentStatus{ObjectMeta: metav1.ObjectMeta{Name: name}, Conditions: []corev1.ComponentCondition{c}}
+	return &corev1.ComponentStatus{Name: name, Conditions: []corev1.ComponentCondition{c}}
 }

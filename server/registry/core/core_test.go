@@ -26,7 +26,7 @@ var (
 
 func TestNamespaceLife(t *testing.T) {
 	w := newWorld(t, "10.96.0.0/12", core.Deps{})
-	ns := w.mustCreate("namespaces", &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "a"}}).(*corev1.Namespace)
+	ns := w.mustCreate("namespaces", &corev1.Namespace{Name: "a"}).(*corev1.Namespace)
 	if ns.Labels[corev1.LabelMetadataName] != "a" || len(ns.Spec.Finalizers) != 1 {
 		t.Errorf("got %+v", ns)
 	}
@@ -73,7 +73,7 @@ func TestHeartbeatIsVolatile(t *testing.T) {
 
 func TestEventRoundTrip(t *testing.T) {
 	in := &eventsv1.Event{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "e"}, EventTime: metav1.NewMicroTime(now()),
+		Namespace: "default", Name: "e", EventTime: metav1.NewMicroTime(now()),
 		Series:              &eventsv1.EventSeries{Count: 3, LastObservedTime: metav1.NewMicroTime(now())},
 		ReportingController: "c", ReportingInstance: "i", Action: "a", Reason: "r", Note: "n", Type: "Normal",
 		Regarding: corev1.ObjectReference{Kind: "Pod", Name: "p"}, DeprecatedCount: 2,

@@ -18,7 +18,7 @@ import (
 )
 
 func pod(name string, containers ...string) *corev1.Pod {
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, Labels: map[string]string{"app": name}}}
+	p := &corev1.Pod{Namespace: "default", Name: name, Labels: map[string]string{"app": name}}
 	for _, c := range containers {
 		p.Spec.Containers = append(p.Spec.Containers, corev1.Container{Name: c, Image: "i"})
 	}
@@ -44,13 +44,13 @@ func (w *world) pod(name string) *corev1.Pod {
 }
 
 func binding(name, node string) *corev1.Binding {
-	return &corev1.Binding{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"l": "v"}}, Target: corev1.ObjectReference{Kind: "Node", Name: node}}
+	return &corev1.Binding{Name: name, Labels: map[string]string{"l": "v"}, Target: corev1.ObjectReference{Kind: "Node", Name: node}}
 }
 
 func TestBinding(t *testing.T) {
 	w := newWorld(t, "10.96.0.0/12", core.Deps{})
 	w.mustCreate("pods", pod("p", "c"))
-	_, err := w.post("binding", "p", &corev1.Binding{ObjectMeta: metav1.ObjectMeta{Name: "p"}, Target: corev1.ObjectReference{Kind: "Foo"}})
+	_, err := w.post("binding", "p", &corev1.Binding{Name: "p", Target: corev1.ObjectReference{Kind: "Foo"}})
 	wantError(t, err, `target.kind: Unsupported value: "Foo": supported values: "Node", "<empty>"`)
 	invalid := binding("p", "n1")
 	invalid.Labels, invalid.Annotations = map[string]string{"l": "a b"}, map[string]string{"c d": ""}
@@ -96,7 +96,7 @@ func TestBindingChangesNoProtection(t *testing.T) {
 }
 
 func eviction(name string) *policyv1.Eviction {
-	return &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name}}
+	return &policyv1.Eviction{Namespace: "default", Name: name}
 }
 
 // running creates a pod that is running and ready.
@@ -137,8 +137,8 @@ func TestEviction(t *testing.T) {
 
 	w.running("kept")
 	b := &policyv1.PodDisruptionBudget{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "b"},
-		Spec:       policyv1.PodDisruptionBudgetSpec{Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": "kept"}}},
+		Namespace: "default", Name: "b",
+		Spec: policyv1.PodDisruptionBudgetSpec{Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": "kept"}}},
 	}
 	if _, err := budgets.Create(t.Context(), b, noHooks, false); err != nil {
 		t.Fatal(err)

@@ -74,9 +74,7 @@ func controllerWarnings(_ context.Context, obj, old registry.Object) []string {
 func controllerScale(obj registry.Object) (*autoscalingv1.Scale, error) {
 	c := obj.(*corev1.ReplicationController)
 	scale := &autoscalingv1.Scale{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: c.Name, Namespace: c.Namespace, UID: c.UID, ResourceVersion: c.ResourceVersion, CreationTimestamp: c.CreationTimestamp,
-		},
+		Name: c.Name, Namespace: c.Namespace, UID: c.UID, ResourceVersion: c.ResourceVersion, CreationTimestamp: c.CreationTimestamp,
 		Status: autoscalingv1.ScaleStatus{Replicas: c.Status.Replicas, Selector: labels.SelectorFromSet(c.Spec.Selector).String()},
 	}
 	scale.Spec.Replicas = ptr.Deref(c.Spec.Replicas, scale.Spec.Replicas)

@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -83,12 +82,10 @@ func portKey(port int32) string { return fmt.Sprintf("claims/nodeport/%d", port)
 
 func ipAddress(ip netip.Addr, s *corev1.Service) *networkingv1.IPAddress {
 	return &networkingv1.IPAddress{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: ip.String(),
-			Labels: map[string]string{
-				networkingv1.LabelIPAddressFamily: string(familyOf(ip.String())),
-				networkingv1.LabelManagedBy:       "ipallocator.k8s.io",
-			},
+		Name: ip.String(),
+		Labels: map[string]string{
+			networkingv1.LabelIPAddressFamily: string(familyOf(ip.String())),
+			networkingv1.LabelManagedBy:       "ipallocator.k8s.io",
 		},
 		Spec: networkingv1.IPAddressSpec{ParentRef: &networkingv1.ParentReference{Resource: "services", Namespace: s.Namespace, Name: s.Name}},
 	}

@@ -29,7 +29,7 @@ func (r cidrReader) List(context.Context, schema.GroupResource, string) ([]regis
 
 func addedRange(ready metav1.ConditionStatus, deleted *metav1.Time, cidrs ...string) registry.Object {
 	return &networkingv1.ServiceCIDR{
-		ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: deleted}, Spec: networkingv1.ServiceCIDRSpec{CIDRs: cidrs},
+		DeletionTimestamp: deleted, Spec: networkingv1.ServiceCIDRSpec{CIDRs: cidrs},
 		Status: networkingv1.ServiceCIDRStatus{Conditions: []metav1.Condition{{Type: networkingv1.ServiceCIDRConditionReady, Status: ready}}},
 	}
 }

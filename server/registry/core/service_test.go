@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -90,7 +89,7 @@ func service(name string, spec corev1.ServiceSpec) *corev1.Service {
 	if spec.Selector == nil {
 		spec.Selector = map[string]string{"app": name}
 	}
-	return &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name}, Spec: spec}
+	return &corev1.Service{Namespace: "default", Name: name, Spec: spec}
 }
 
 func (w *world) service(name string, spec corev1.ServiceSpec) *corev1.Service {
@@ -281,7 +280,7 @@ func TestClusterIPIsImmutable(t *testing.T) {
 // TestServicePorts checks the limit on the ports of a service.
 func TestServicePorts(t *testing.T) {
 	w := newWorld(t, "10.43.0.0/24", core.Deps{})
-	s := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "s", Namespace: "default"}}
+	s := &corev1.Service{Name: "s", Namespace: "default"}
 	for n := range int32(1001) {
 		s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{Name: fmt.Sprintf("p%d", n), Port: n + 1})
 	}

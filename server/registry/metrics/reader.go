@@ -65,8 +65,8 @@ func (r *reader) nodes(ctx context.Context, q registry.Query) ([]registry.Object
 	var out []registry.Object
 	each(ctx, r, wanted, func(n *corev1.Node, report *resourcemetrics.Report) {
 		out = append(out, &metricsv1beta1.NodeMetrics{
-			ObjectMeta: metav1.ObjectMeta{Name: n.Name, Labels: n.Labels, CreationTimestamp: metav1.Now()},
-			Timestamp:  metav1.NewTime(report.Node.At), Window: window(report.Node), Usage: resourceList(report.Node),
+			Name: n.Name, Labels: n.Labels, CreationTimestamp: metav1.Now(),
+			Timestamp: metav1.NewTime(report.Node.At), Window: window(report.Node), Usage: resourceList(report.Node),
 		})
 	})
 	return out, nil
@@ -121,7 +121,7 @@ func podID(p *corev1.Pod) string {
 }
 
 func podMetrics(p *corev1.Pod, reported *resourcemetrics.Pod) *metricsv1beta1.PodMetrics {
-	out := &metricsv1beta1.PodMetrics{ObjectMeta: metav1.ObjectMeta{Namespace: p.Namespace, Name: p.Name, Labels: p.Labels, CreationTimestamp: metav1.Now()}}
+	out := &metricsv1beta1.PodMetrics{Namespace: p.Namespace, Name: p.Name, Labels: p.Labels, CreationTimestamp: metav1.Now()}
 	for _, list := range [][]corev1.Container{p.Spec.InitContainers, p.Spec.Containers} {
 		for i := range list {
 			u, ok := reported.Containers[list[i].Name]

@@ -151,7 +151,7 @@ func validateStopSignal(s corev1.Signal, fld *field.Path, os *corev1.PodOS) fiel
 
 var linuxSignals = func() []corev1.Signal {
 	var all []corev1.Signal
-	for _, name := range strings.Fields("ABRT ALRM BUS CHLD CLD CONT FPE HUP ILL INT IO IOT KILL PIPE POLL PROF PWR QUIT SEGV STKFLT " +
+	for name := range strings.FieldsSeq("ABRT ALRM BUS CHLD CLD CONT FPE HUP ILL INT IO IOT KILL PIPE POLL PROF PWR QUIT SEGV STKFLT " +
 		"STOP SYS TERM TRAP TSTP TTIN TTOU URG USR1 USR2 VTALRM WINCH XCPU XFSZ RTMIN RTMAX") {
 		all = append(all, corev1.Signal("SIG"+name))
 	}

@@ -157,7 +157,7 @@ func ValidateQuobyte(q *corev1.QuobyteVolumeSource, fld *field.Path) field.Error
 	case len(q.Tenant) > 64:
 		errs = append(errs, field.Required(fld.Child("tenant"), "must be a UUID and may not exceed a length of 64 characters"))
 	default:
-		for _, pair := range strings.Split(q.Registry, ",") {
+		for pair := range strings.SplitSeq(q.Registry, ",") {
 			if _, _, err := net.SplitHostPort(pair); err != nil {
 				errs = append(errs, field.Invalid(fld.Child("registry"), q.Registry, hostPorts))
 			}

@@ -14,10 +14,10 @@ func TestWarningsOfLongLists(t *testing.T) {
 	files := slices.Repeat([]corev1.KeyToPath{{Key: "k", Path: "a"}}, length)
 	for name, spec := range map[string]corev1.PodSpec{
 		"ports": {Containers: []corev1.Container{{Ports: slices.Repeat([]corev1.ContainerPort{{ContainerPort: 1}}, length)}}},
-		"files": {Volumes: []corev1.Volume{{VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{Items: files}}}}},
-		"files of a projected volume": {Volumes: []corev1.Volume{{VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
+		"files": {Volumes: []corev1.Volume{{ConfigMap: &corev1.ConfigMapVolumeSource{Items: files}}}},
+		"files of a projected volume": {Volumes: []corev1.Volume{{Projected: &corev1.ProjectedVolumeSource{
 			Sources: []corev1.VolumeProjection{{Secret: &corev1.SecretProjection{Items: files}}},
-		}}}}},
+		}}}},
 	} {
 		if n := len(Warnings(&spec, nil, nil)); n == 0 || n > maxWarnings {
 			t.Errorf("%d equal %s: %d warnings, want 1 to %d", length, name, n, maxWarnings)

@@ -47,7 +47,7 @@ func as(name string, groups ...string) context.Context {
 
 func TestNobodyGrantsWhatTheyDoNotHold(t *testing.T) {
 	d := Deps{Rules: held{readPods}, Authorizer: verbs("")}
-	role := &rbacv1.Role{ObjectMeta: metav1.ObjectMeta{Name: "r", Namespace: "default"}}
+	role := &rbacv1.Role{Name: "r", Namespace: "default"}
 
 	role.Rules = []rbacv1.PolicyRule{readPods}
 	if err := d.checkRole(as("jane"), nil, role, nil); err != nil {
@@ -96,7 +96,7 @@ func TestTooManyCombinations(t *testing.T) {
 }
 
 func TestBindingsNeedTheRolesRules(t *testing.T) {
-	b := &rbacv1.RoleBinding{ObjectMeta: metav1.ObjectMeta{Name: "b", Namespace: "default"}, RoleRef: rbacv1.RoleRef{APIGroup: Group, Kind: "Role", Name: "r"}}
+	b := &rbacv1.RoleBinding{Name: "b", Namespace: "default", RoleRef: rbacv1.RoleRef{APIGroup: Group, Kind: "Role", Name: "r"}}
 	if err := (Deps{Rules: held{readPods}, Authorizer: verbs("")}).checkRoleBinding(as("jane"), nil, b, nil); !apierrors.IsForbidden(err) {
 		t.Errorf("binding permissions that jane lacks: %v", err)
 	}
@@ -110,7 +110,7 @@ func TestBindingsNeedTheRolesRules(t *testing.T) {
 
 func TestAggregationNeedsEverything(t *testing.T) {
 	r := &rbacv1.ClusterRole{
-		ObjectMeta:      metav1.ObjectMeta{Name: "all"},
+		Name:            "all",
 		AggregationRule: &rbacv1.AggregationRule{ClusterRoleSelectors: []metav1.LabelSelector{{MatchLabels: map[string]string{"a": "b"}}}},
 	}
 	if err := (Deps{Rules: held{readPods}, Authorizer: verbs("")}).checkClusterRole(as("jane"), nil, r, nil); err == nil || !strings.Contains(err.Error(), "must have cluster-admin privileges to use the aggregationRule") {

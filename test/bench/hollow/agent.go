@@ -35,7 +35,7 @@ func (a *agent) register(ctx context.Context) error {
 		corev1.ResourceCPU: resource.MustParse("2"), corev1.ResourceMemory: resource.MustParse("1Gi"), corev1.ResourcePods: resource.MustParse("110"),
 	}
 	_, err := a.client.CoreV1().Nodes().Create(ctx, &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: a.node, Labels: map[string]string{corev1.LabelHostname: a.node, corev1.LabelOSStable: "linux"}},
+		Name: a.node, Labels: map[string]string{corev1.LabelHostname: a.node, corev1.LabelOSStable: "linux"},
 		Status: corev1.NodeStatus{Capacity: room, Allocatable: room, Conditions: []corev1.NodeCondition{{
 			Type: corev1.NodeReady, Status: corev1.ConditionTrue, Reason: "KubeletReady", LastHeartbeatTime: metav1.Now(), LastTransitionTime: metav1.Now(),
 		}}},
@@ -54,8 +54,8 @@ func (a *agent) keepLease(ctx context.Context) error {
 	leases := a.client.CoordinationV1().Leases(corev1.NamespaceNodeLease)
 	seconds := int32(leaseDuration / time.Second)
 	lease := &coordinationv1.Lease{
-		ObjectMeta: metav1.ObjectMeta{Name: a.node, Namespace: corev1.NamespaceNodeLease},
-		Spec:       coordinationv1.LeaseSpec{HolderIdentity: &a.node, LeaseDurationSeconds: &seconds, RenewTime: now()},
+		Name: a.node, Namespace: corev1.NamespaceNodeLease,
+		Spec: coordinationv1.LeaseSpec{HolderIdentity: &a.node, LeaseDurationSeconds: &seconds, RenewTime: now()},
 	}
 	lease, err := leases.Create(ctx, lease, metav1.CreateOptions{})
 	tick := time.NewTicker(leaseRenewal)

@@ -46,7 +46,7 @@ func (c *Client) applies(ctx context.Context) error {
 
 // newDeployment returns a paused deployment, for which no replica sets are created.
 func newDeployment(name, image string) *appsv1.Deployment {
-	d := &appsv1.Deployment{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "Deployment"}, ObjectMeta: metav1.ObjectMeta{Name: name}}
+	d := &appsv1.Deployment{APIVersion: "apps/v1", Kind: "Deployment", Name: name}
 	labels := map[string]string{"app": name}
 	d.Spec.Paused, d.Spec.Selector = true, &metav1.LabelSelector{MatchLabels: labels}
 	d.Spec.Template.Labels, d.Spec.Template.Spec = labels, newPod(name).Spec

@@ -32,7 +32,7 @@ func (c *Client) creates(ctx context.Context) error {
 		}
 		err := Throughput{Rival: c.Rival, Group: "Creating objects", Into: c.Into}.Measure(ctx, n, func(ctx context.Context, client, turn int) error {
 			name := fmt.Sprintf("of-%d-%d-%d", n, client, turn)
-			_, err := clients[client].CoreV1().ConfigMaps(namespace).Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: data}, metav1.CreateOptions{})
+			_, err := clients[client].CoreV1().ConfigMaps(namespace).Create(ctx, &corev1.ConfigMap{Name: name, Data: data}, metav1.CreateOptions{})
 			return err
 		})
 		if err != nil {

@@ -118,7 +118,7 @@ func (c *Client) newListedPod(ctx context.Context, i int) error {
 func newPod(name string) *corev1.Pod {
 	no := false
 	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: corev1.PodSpec{
 			AutomountServiceAccountToken: &no,
 			Containers: []corev1.Container{{

@@ -131,7 +131,7 @@ func each(ctx context.Context, from, to int, do func(context.Context, int) error
 
 // newNamespace creates a namespace, and waits until pods can be created in it.
 func (c *Client) newNamespace(ctx context.Context, name string) error {
-	_, err := c.admin.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
+	_, err := c.admin.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{Name: name}, metav1.CreateOptions{})
 	if err != nil {
 		return err
 	}

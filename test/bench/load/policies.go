@@ -24,7 +24,7 @@ func (c *Client) policies(ctx context.Context) error {
 		return err
 	}
 	create := func(ctx context.Context, mode string) error {
-		object := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{GenerateName: "of-"}, Data: map[string]string{"mode": mode}}
+		object := &corev1.ConfigMap{GenerateName: "of-", Data: map[string]string{"mode": mode}}
 		_, err := c.admin.CoreV1().ConfigMaps(namespace).Create(ctx, object, metav1.CreateOptions{})
 		return err
 	}
@@ -61,14 +61,13 @@ func policyName(i int) string { return fmt.Sprintf("policy-%04d", i) }
 
 // newPolicy creates and binds a policy that denies config maps whose mode is the name of the policy.
 func (c *Client) newPolicy(ctx context.Context, namespace, name string) error {
-	policy := &admissionv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	policy := &admissionv1.ValidatingAdmissionPolicy{Name: name}
 	policy.Spec.Validations = []admissionv1.Validation{{Expression: fmt.Sprintf("!has(object.data.mode) || object.data.mode != %q", name)}}
 	policy.Spec.MatchConstraints = &admissionv1.MatchResources{
 		NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: namespace}},
-		ResourceRules: []admissionv1.NamedRuleWithOperations{{RuleWithOperations: admissionv1.RuleWithOperations{
+		ResourceRules: []admissionv1.NamedRuleWithOperations{{
 			Operations: []admissionv1.OperationType{admissionv1.Create},
-			Rule:       admissionv1.Rule{APIGroups: []string{""}, APIVersions: []string{"v1"}, Resources: []string{"configmaps"}},
-		}}},
+			APIGroups:  []string{""}, APIVersions: []string{"v1"}, Resources: []string{"configmaps"}}},
 	}
 	api := c.admin.AdmissionregistrationV1()
 	if _, err := api.ValidatingAdmissionPolicies().Create(ctx, policy, metav1.CreateOptions{}); err != nil {

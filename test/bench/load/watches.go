@@ -125,7 +125,7 @@ func (c *Client) growingWatches(ctx context.Context, namespace string) error {
 func (c *Client) tell(ctx context.Context, crowd *crowd, namespace, name string) (time.Duration, error) {
 	crowd.heard.Add(crowd.size)
 	begin := time.Now()
-	object := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: watched}, Data: map[string]string{"key": "value"}}
+	object := &corev1.ConfigMap{Name: name, Labels: watched, Data: map[string]string{"key": "value"}}
 	if _, err := c.admin.CoreV1().ConfigMaps(namespace).Create(ctx, object, metav1.CreateOptions{}); err != nil {
 		return 0, err
 	}

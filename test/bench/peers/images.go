@@ -18,7 +18,7 @@ func (c *Cluster) Import(archive string) {
 	c.t.Helper()
 	c.ctr("images", "import", archive)
 	// containerd's CRI learns about images from events, with a delay.
-	for _, name := range strings.Fields(c.ctr("images", "list", "--quiet")) {
+	for name := range strings.FieldsSeq(c.ctr("images", "list", "--quiet")) {
 		c.await("image "+name, func(ctx context.Context) error { return c.havePodImage(ctx, name) })
 	}
 }

@@ -73,7 +73,7 @@ func (p *Path) attach(l link) (*box, error) {
 		return nil, err
 	}
 	err = p.node(func() error {
-		if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: l.name}, PeerName: "eth0", PeerNamespace: netlink.NsPid(b.tid)}); err != nil {
+		if err := netlink.LinkAdd(&netlink.Veth{Name: l.name, PeerName: "eth0", PeerNamespace: netlink.NsPid(b.tid)}); err != nil {
 			return fmt.Errorf("make link %s: %w", l.name, err)
 		}
 		return setUp(l.name, l.node)

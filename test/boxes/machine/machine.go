@@ -117,16 +117,17 @@ func (m *Machine) commandLine() []string {
 		"arm64": "qemu-system-aarch64 -M virt -cpu cortex-a53",
 		"arm":   "qemu-system-arm -M virt -cpu cortex-a15",
 	}[m.Arch]
-	network := "user,id=net,restrict=on,ipv6=off"
+	var network strings.Builder
+	network.WriteString("user,id=net,restrict=on,ipv6=off")
 	for port, outside := range m.Ports {
-		network += fmt.Sprintf(",hostfwd=tcp:%s-:%d", outside, port)
+		network.WriteString(fmt.Sprintf(",hostfwd=tcp:%s-:%d", outside, port))
 	}
 	if m.Outside != "" {
-		network += ",guestfwd=tcp:10.0.2.100:1-cmd:" + m.Outside
+		network.WriteString(",guestfwd=tcp:10.0.2.100:1-cmd:" + m.Outside)
 	}
 	console := cmp.Or(map[string]string{"amd64": "ttyS0"}[m.Arch], "ttyAMA0")
 	return append(strings.Fields(line), "-m", fmt.Sprint(m.Megabytes), "-smp", fmt.Sprint(max(m.CPUs, 1)), "-nographic", "-no-reboot",
-		"-netdev", network, "-device", "virtio-net-pci,netdev=net,romfile=",
+		"-netdev", network.String(), "-device", "virtio-net-pci,netdev=net,romfile=",
 		"-drive", fmt.Sprintf("file=%s/disk,format=raw,if=virtio,cache=unsafe,throttling.iops-total=%d", m.dir, m.IOPS),
 		"-kernel", m.image+"/vmlinuz", "-initrd", m.image+"/initramfs", "-append", "quiet panic=-1 net.ifnames=0 console="+console+" "+m.Options)
 }

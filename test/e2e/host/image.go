@@ -70,7 +70,7 @@ var BoxFiles = sync.OnceValues(func() ([]image.File, error) {
 		{Name: "bin/busybox", Mode: 0o755, Data: busybox},
 		{Name: "bin/probe", Mode: 0o755, Data: probe},
 	}
-	for _, a := range strings.Fields(string(applets)) {
+	for a := range strings.FieldsSeq(string(applets)) {
 		if a != "busybox" {
 			files = append(files, image.File{Name: "bin/" + a, Link: "busybox"})
 		}

@@ -53,7 +53,7 @@ func Tunnel(t testing.TB, link string, a, b *Host) (remove func()) {
 	t.Helper()
 	var ends [2]*os.File
 	for i, h := range []*Host{a, b} {
-		tun := &netlink.Tuntap{LinkAttrs: netlink.LinkAttrs{Name: link}, Mode: netlink.TUNTAP_MODE_TUN, Flags: netlink.TUNTAP_NO_PI, Queues: 1, NonPersist: true}
+		tun := &netlink.Tuntap{Name: link, Mode: netlink.TUNTAP_MODE_TUN, Flags: netlink.TUNTAP_NO_PI, Queues: 1, NonPersist: true}
 		if err := h.Inside(func() error { return netlink.LinkAdd(tun) }); err != nil {
 			t.Fatalf("create %s on %s: %v", link, h.Name, err)
 		}
@@ -75,7 +75,7 @@ func Tunnel(t testing.TB, link string, a, b *Host) (remove func()) {
 	remove = sync.OnceFunc(func() {
 		for i, h := range []*Host{a, b} {
 			// Closing is not enough: the device lives on while a child that another test has just forked holds a copy.
-			err := h.Inside(func() error { return netlink.LinkDel(&netlink.Tuntap{LinkAttrs: netlink.LinkAttrs{Name: link}}) })
+			err := h.Inside(func() error { return netlink.LinkDel(&netlink.Tuntap{Name: link}) })
 			if err := errors.Join(err, ends[i].Close()); err != nil {
 				t.Errorf("remove %s from %s: %v", link, h.Name, err)
 			}

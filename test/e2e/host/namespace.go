@@ -111,7 +111,7 @@ const uplink = "eth0"
 // linkToNowhere adds a link to the namespace that is up, but has no peer.
 func (p *place) linkToNowhere() error {
 	return p.inside(func() error {
-		err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: uplink}, PeerName: "nowhere"})
+		err := netlink.LinkAdd(&netlink.Veth{Name: uplink, PeerName: "nowhere"})
 		if err != nil {
 			return fmt.Errorf("make link %s: %w", uplink, err)
 		}

@@ -52,7 +52,7 @@ func newNetwork(t testing.TB, prefixes ...netip.Prefix) *Network {
 		}
 	})
 	err := n.place.inside(func() error {
-		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: bridge}}); err != nil {
+		if err := netlink.LinkAdd(&netlink.Bridge{Name: bridge}); err != nil {
 			return fmt.Errorf("make bridge: %w", err)
 		}
 		return linkUp(bridge)
@@ -118,8 +118,8 @@ func (n *Network) connect(p *place, link string) error {
 			return err
 		}
 		err = netlink.LinkAdd(&netlink.Veth{
-			LinkAttrs: netlink.LinkAttrs{Name: p.name, MasterIndex: lan.Attrs().Index},
-			PeerName:  link, PeerNamespace: netlink.NsFd(int(host)), PeerHardwareAddr: hardwareAddr(p.name),
+			Name: p.name, MasterIndex: lan.Attrs().Index,
+			PeerName: link, PeerNamespace: netlink.NsFd(int(host)), PeerHardwareAddr: hardwareAddr(p.name),
 		})
 		if err != nil {
 			return err

@@ -85,7 +85,7 @@ const superseded = "refuses writes"
 
 // tryWrite writes through a server.
 func (c *cluster) tryWrite(b *box) error {
-	probe := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{GenerateName: "write-"}}
+	probe := &corev1.ConfigMap{GenerateName: "write-"}
 	_, err := c.client(b).CoreV1().ConfigMaps("default").Create(c.Context(), probe, metav1.CreateOptions{})
 	return err
 }

@@ -11,7 +11,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"skiff/server/volumeadmin"
 	"skiff/test/e2e/host"
@@ -79,14 +78,14 @@ func (c *cluster) checksumThrough(server *box, rule, namespace, pod string) (lin
 // startReader starts a pod that prints the checksum of the volume's file.
 func (c *cluster) startReader(v *volume) {
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: "reader-" + v.claim},
+		Name: "reader-" + v.claim,
 		Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever, AutomountServiceAccountToken: ptr.To(false),
+			RestartPolicy: corev1.RestartPolicyNever, AutomountServiceAccountToken: new(false),
 			Containers: []corev1.Container{{
 				Name: "main", Image: host.BoxImage, Command: []string{"sha256sum", "/data/photo"},
 				VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: "/data"}},
 			}},
-			Volumes: []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: v.claim}}}},
+			Volumes: []corev1.Volume{{Name: "data", PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: v.claim}}},
 		},
 	}
 	c.eventually("a pod can be created", func() error {

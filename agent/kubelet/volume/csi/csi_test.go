@@ -225,7 +225,7 @@ func TestInlineVolume(t *testing.T) {
 		d.VolumeLifecycleModes = []storagev1.VolumeLifecycleMode{storagev1.VolumeLifecycleEphemeral}
 		d.PodInfoOnMount, d.RequiresRepublish = &yes, &yes
 		d.TokenRequests = []storagev1.TokenRequest{{Audience: "vault"}}
-	}), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "login"}, Data: map[string][]byte{"password": []byte("x")}})
+	}), &corev1.Secret{Namespace: "shop", Name: "login", Data: map[string][]byte{"password": []byte("x")}})
 	s := n.source("a", nil, &corev1.CSIVolumeSource{
 		Driver: driverName, ReadOnly: &yes, VolumeAttributes: map[string]string{"size": "1"}, NodePublishSecretRef: &corev1.LocalObjectReference{Name: "login"},
 	})
@@ -331,7 +331,7 @@ func TestGroup(t *testing.T) {
 }
 
 func TestExpansion(t *testing.T) {
-	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "claim"}, Status: corev1.PersistentVolumeClaimStatus{
+	claim := &corev1.PersistentVolumeClaim{Namespace: "shop", Name: "claim", Status: corev1.PersistentVolumeClaimStatus{
 		Capacity:                  corev1.ResourceList{"storage": resource.MustParse("1Gi")},
 		AllocatedResources:        corev1.ResourceList{"storage": resource.MustParse("2Gi")},
 		AllocatedResourceStatuses: map[corev1.ResourceName]corev1.ClaimResourceStatus{"storage": corev1.PersistentVolumeClaimNodeResizePending},

@@ -19,7 +19,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/utils/ptr"
 
 	"skiff/internal/kube/nodeutil"
 )
@@ -46,7 +45,7 @@ func (p *Plugin) publishDriver(ctx context.Context, d *driver) error {
 	}
 	entry := storagev1.CSINodeDriver{Name: d.name, NodeID: info.NodeId, TopologyKeys: slices.Sorted(maps.Keys(topology))}
 	if n := info.MaxVolumesPerNode; n > 0 {
-		entry.Allocatable = &storagev1.VolumeNodeResources{Count: ptr.To(int32(min(n, math.MaxInt32)))}
+		entry.Allocatable = &storagev1.VolumeNodeResources{Count: new(int32(min(n, math.MaxInt32)))}
 	}
 	if err := p.setEntry(ctx, entry); err != nil {
 		return fmt.Errorf("error updating CSINode object with CSI driver node info: %w", err)
@@ -112,8 +111,8 @@ func (p *Plugin) changeCSINode(ctx context.Context, change func([]storagev1.CSIN
 				return nil
 			}
 			_, err := client.Create(ctx, &storagev1.CSINode{
-				ObjectMeta: metav1.ObjectMeta{Name: p.cfg.NodeName, OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: node.Name, UID: node.UID}}},
-				Spec:       storagev1.CSINodeSpec{Drivers: drivers},
+				Name: p.cfg.NodeName, OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: node.Name, UID: node.UID}},
+				Spec: storagev1.CSINodeSpec{Drivers: drivers},
 			}, metav1.CreateOptions{})
 			return err
 		}

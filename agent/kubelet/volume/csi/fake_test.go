@@ -19,7 +19,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
@@ -134,7 +133,7 @@ const driverName = "example.csi.org"
 // newNode returns a node on which the driver has all capabilities and is registered.
 func newNode(t *testing.T, objects ...runtime.Object) *node {
 	root := t.TempDir()
-	n := &node{T: t, root: root, node: &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "box", UID: "node-uid"}}, driver: &fakeDriver{root: root, fail: map[string]codes.Code{}}}
+	n := &node{T: t, root: root, node: &corev1.Node{Name: "box", UID: "node-uid"}, driver: &fakeDriver{root: root, fail: map[string]codes.Code{}}}
 	n.client = fake.NewClientset(append(objects, n.node)...)
 	n.driver.can = []csipb.NodeServiceCapability_RPC_Type{csipb.NodeServiceCapability_RPC_STAGE_UNSTAGE_VOLUME, csipb.NodeServiceCapability_RPC_EXPAND_VOLUME}
 	if err := os.MkdirAll(filepath.Join(root, "pods"), 0o755); err != nil {
@@ -166,11 +165,11 @@ func (n *node) addDriver() {
 
 // source returns a volume as the volume manager passes it to drivers.
 func (n *node) source(pod string, pv *corev1.PersistentVolume, inline *corev1.CSIVolumeSource) *volume.Source {
-	s := &volume.Source{Pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: pod, UID: types.UID(pod)}}, Name: "data", Volume: pv}
+	s := &volume.Source{Pod: &corev1.Pod{Namespace: "shop", Name: pod, UID: types.UID(pod)}, Name: "data", Volume: pv}
 	kind, name := "volumes", "data"
 	if pv != nil {
 		name = pv.Name
-		s.Claim = &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "claim"}}
+		s.Claim = &corev1.PersistentVolumeClaim{Namespace: "shop", Name: "claim"}
 		s.Claim.Status.Capacity = pv.Spec.Capacity
 	}
 	if inline != nil {
@@ -220,7 +219,7 @@ func (n *node) expectNothingLeft() {
 }
 
 func persistentVolume(change ...func(*corev1.PersistentVolumeSpec)) *corev1.PersistentVolume {
-	pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pv"}, Spec: corev1.PersistentVolumeSpec{
+	pv := &corev1.PersistentVolume{Name: "pv", Spec: corev1.PersistentVolumeSpec{
 		AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}, Capacity: corev1.ResourceList{"storage": resource.MustParse("1Gi")},
 		PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{Driver: driverName, VolumeHandle: "v1"}},
 	}}
@@ -232,13 +231,13 @@ func persistentVolume(change ...func(*corev1.PersistentVolumeSpec)) *corev1.Pers
 
 // attachment returns the VolumeAttachment of persistentVolume.
 func attachment(s storagev1.VolumeAttachmentStatus) *storagev1.VolumeAttachment {
-	return &storagev1.VolumeAttachment{ObjectMeta: metav1.ObjectMeta{Name: volumes.AttachmentName(driverName, "v1", "box")}, Status: s}
+	return &storagev1.VolumeAttachment{Name: volumes.AttachmentName(driverName, "v1", "box"), Status: s}
 }
 
 // csiDriver returns a CSIDriver whose volumes need not be attached.
 func csiDriver(change ...func(*storagev1.CSIDriverSpec)) *storagev1.CSIDriver {
 	no, policy := false, storagev1.FileFSGroupPolicy
-	d := &storagev1.CSIDriver{ObjectMeta: metav1.ObjectMeta{Name: driverName}, Spec: storagev1.CSIDriverSpec{
+	d := &storagev1.CSIDriver{Name: driverName, Spec: storagev1.CSIDriverSpec{
 		AttachRequired: &no, FSGroupPolicy: &policy, VolumeLifecycleModes: []storagev1.VolumeLifecycleMode{storagev1.VolumeLifecyclePersistent},
 	}}
 	for _, f := range change {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
@@ -62,7 +61,7 @@ func (secrets) Secret(_ context.Context, _, name string) (*corev1.Secret, error)
 
 // volume returns a volume of a pod. change may change it.
 func (n *node) volume(pod string, change func(*corev1.PersistentVolume)) *volume.Source {
-	pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "data"}}
+	pv := &corev1.PersistentVolume{Name: "data"}
 	pv.Spec.ISCSI = &corev1.ISCSIPersistentVolumeSource{
 		TargetPortal: n.portals[0], Portals: n.portals[1:], IQN: targetIQN, SessionCHAPAuth: true, SecretRef: &corev1.SecretReference{Name: "chap"},
 	}
@@ -74,7 +73,7 @@ func (n *node) volume(pod string, change func(*corev1.PersistentVolume)) *volume
 		kind = "volumeDevices"
 	}
 	return &volume.Source{
-		Pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: types.UID(pod), Namespace: "default"}}, Name: "data", Volume: pv,
+		Pod: &corev1.Pod{UID: types.UID(pod), Namespace: "default"}, Name: "data", Volume: pv,
 		Dir: filepath.Join(n.podsDir, pod, kind, "kubernetes.io~iscsi/data"),
 	}
 }

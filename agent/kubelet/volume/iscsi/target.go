@@ -29,10 +29,9 @@ func specOf(s *volume.Source) *spec {
 		return &spec{*s.Inline.ISCSI, s.Pod.Namespace}
 	}
 	p := s.Volume.Spec.ISCSI
-	v := &spec{ISCSIVolumeSource: corev1.ISCSIVolumeSource{
+	v := &spec{
 		TargetPortal: p.TargetPortal, IQN: p.IQN, Lun: p.Lun, ISCSIInterface: p.ISCSIInterface, FSType: p.FSType, ReadOnly: p.ReadOnly,
-		Portals: p.Portals, SessionCHAPAuth: p.SessionCHAPAuth, InitiatorName: p.InitiatorName,
-	}}
+		Portals: p.Portals, SessionCHAPAuth: p.SessionCHAPAuth, InitiatorName: p.InitiatorName}
 	if p.SecretRef != nil {
 		v.SecretRef, v.namespace = &corev1.LocalObjectReference{Name: p.SecretRef.Name}, cmp.Or(p.SecretRef.Namespace, s.Pod.Namespace)
 	}

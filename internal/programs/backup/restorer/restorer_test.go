@@ -20,7 +20,7 @@ func TestReplacedEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	r := &restorer{root: root, links: map[[2]uint64]*hardLink{{}: {"directory/secret", 1}}, Options: Options{Progress: func(_, _ int64) error { return nil }}}
+	r := &restorer{root: root, links: map[[2]uint64]*hardLink{{}: {"directory/secret", 1}}, Progress: func(_, _ int64) error { return nil }}
 	n := &restic.Node{Type: restic.File, Mode: 0o777, Links: 2, UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
 	if err := r.setMetadata(place{dir: root, name: "file"}, n); !errors.Is(err, errReplaced) {
 		t.Errorf("setting the mode of a link: %v", err)

@@ -159,15 +159,13 @@ func (i *Issuer) Issue(ctx context.Context, req *authenticationv1.TokenRequest, 
 	now := i.clock.Now()
 	expires = now.Add(time.Duration(life) * time.Second)
 	c := claims{
-		Claims: jwt.Claims{
-			Issuer:    i.issuers[0],
-			Subject:   serviceaccount.MakeUsername(sa.Namespace, sa.Name),
-			Audience:  audiences,
-			IssuedAt:  jwt.NewNumericDate(now),
-			NotBefore: jwt.NewNumericDate(now),
-			Expiry:    jwt.NewNumericDate(expires),
-			ID:        uuid.New().String(),
-		},
+		Issuer:    i.issuers[0],
+		Subject:   serviceaccount.MakeUsername(sa.Namespace, sa.Name),
+		Audience:  audiences,
+		IssuedAt:  jwt.NewNumericDate(now),
+		NotBefore: jwt.NewNumericDate(now),
+		Expiry:    jwt.NewNumericDate(expires),
+		ID:        uuid.New().String(),
 		Kubernetes: &kubernetesClaims{
 			Namespace:      sa.Namespace,
 			ServiceAccount: ref{Name: sa.Name, UID: string(sa.UID)},
@@ -191,7 +189,7 @@ func (i *Issuer) Issue(ctx context.Context, req *authenticationv1.TokenRequest, 
 // expires, and is valid as long as the Secret exists.
 func (i *Issuer) IssueLegacy(sa *corev1.ServiceAccount, secret *corev1.Secret) (string, error) {
 	return i.sign(claims{
-		Claims:          jwt.Claims{Issuer: LegacyIssuer, Subject: serviceaccount.MakeUsername(sa.Namespace, sa.Name)},
+		Issuer: LegacyIssuer, Subject: serviceaccount.MakeUsername(sa.Namespace, sa.Name),
 		LegacyNamespace: sa.Namespace,
 		LegacySecret:    secret.Name,
 		LegacyName:      sa.Name,

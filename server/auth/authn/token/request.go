@@ -83,7 +83,7 @@ func (i *Issuer) shorten(ctx context.Context, req *authenticationv1.TokenRequest
 	limit := int64(i.max / time.Second)
 	if limit > 0 && *req.Spec.ExpirationSeconds > limit {
 		warning.AddWarning(ctx, "", fmt.Sprintf("requested expiration of %d seconds shortened to %d seconds", *req.Spec.ExpirationSeconds, limit))
-		req.Spec.ExpirationSeconds = ptr.To(limit)
+		req.Spec.ExpirationSeconds = new(limit)
 	}
 }
 
@@ -152,7 +152,7 @@ func nodeOf(ctx context.Context, s registry.Objects, pod *corev1.Pod) (*corev1.N
 	node, err := other[*corev1.Node](ctx, s, "nodes", "", pod.Spec.NodeName)
 	switch {
 	case apierrors.IsNotFound(err):
-		return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: pod.Spec.NodeName}}, nil
+		return &corev1.Node{Name: pod.Spec.NodeName}, nil
 	case err != nil:
 		return nil, apierrors.NewInternalError(err)
 	}

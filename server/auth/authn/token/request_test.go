@@ -15,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/warning"
-	"k8s.io/utils/ptr"
 
 	"skiff/server/registry"
 )
@@ -112,9 +111,9 @@ func TestCreateRefuses(t *testing.T) {
 		change func(*authenticationv1.TokenRequest, *world)
 		want   string
 	}{
-		"too short": {func(r *authenticationv1.TokenRequest, _ *world) { r.Spec.ExpirationSeconds = ptr.To(int64(599)) },
+		"too short": {func(r *authenticationv1.TokenRequest, _ *world) { r.Spec.ExpirationSeconds = new(int64(599)) },
 			`TokenRequest.authentication.k8s.io "" is invalid: spec.expirationSeconds: Invalid value: 599: may not specify a duration less than 10 minutes`},
-		"too long": {func(r *authenticationv1.TokenRequest, _ *world) { r.Spec.ExpirationSeconds = ptr.To(int64(1<<32 + 1)) },
+		"too long": {func(r *authenticationv1.TokenRequest, _ *world) { r.Spec.ExpirationSeconds = new(int64(1<<32 + 1)) },
 			"may not specify a duration larger than 2^32 seconds"},
 		"another name": {func(r *authenticationv1.TokenRequest, _ *world) { r.Name = "x" }, "metadata.name: Invalid value: \"x\": must match the service account name if specified"},
 		"another namespace": {func(r *authenticationv1.TokenRequest, _ *world) { r.Namespace = "x" },
@@ -151,7 +150,7 @@ func TestCreateShortensWithWarning(t *testing.T) {
 	i.max = 2 * time.Hour
 	var heard warnings
 	ctx := warning.WithWarningRecorder(t.Context(), &heard)
-	req := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{ExpirationSeconds: ptr.To(int64(86400))}}
+	req := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{ExpirationSeconds: new(int64(86400))}}
 	out, err := i.Create(ctx, objects{world: newWorld()}, "ns", "sa", req, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -18,7 +18,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 	testclock "k8s.io/utils/clock/testing"
-	"k8s.io/utils/ptr"
 
 	"skiff/internal/pki"
 )
@@ -92,7 +91,7 @@ func newIssuer(t *testing.T) (*Issuer, *testclock.FakeClock) {
 
 func issue(t *testing.T, i *Issuer, w *world, b BoundObject, seconds int64, auds ...string) string {
 	t.Helper()
-	req := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{ExpirationSeconds: ptr.To(seconds), Audiences: auds}}
+	req := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{ExpirationSeconds: new(seconds), Audiences: auds}}
 	tok, expires, err := i.Issue(t.Context(), req, w.accounts["ns/sa"], b)
 	if err != nil {
 		t.Fatal(err)
@@ -152,7 +151,7 @@ func TestAudienceIsAList(t *testing.T) {
 // its signature is cached.
 func TestTokenEnds(t *testing.T) {
 	deleted := func(seconds int) *metav1.Time {
-		return ptr.To(metav1.NewTime(start.Add(time.Duration(seconds) * time.Second)))
+		return new(metav1.NewTime(start.Add(time.Duration(seconds) * time.Second)))
 	}
 	for name, tc := range map[string]struct {
 		bound  func(*world) BoundObject
@@ -357,7 +356,7 @@ func TestLegacyToken(t *testing.T) {
 	secret.Data = map[string][]byte{"token": []byte(tok)}
 	clk.Step(10 * 365 * 24 * time.Hour)
 	check("ten years later", "")
-	secret.DeletionTimestamp = ptr.To(metav1.NewTime(clk.Now()))
+	secret.DeletionTimestamp = new(metav1.NewTime(clk.Now()))
 	check("secret being deleted", "Token has been invalidated")
 	clear(w.secrets)
 	check("secret gone", "Token has been invalidated")

@@ -3,7 +3,6 @@ package bootstrap
 import (
 	flowcontrolv1 "k8s.io/api/flowcontrol/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	flowdefaults "k8s.io/apiserver/pkg/apis/flowcontrol/bootstrap"
 )
 
@@ -14,12 +13,12 @@ const systemCriticalPriority = 2 * 1000 * 1000 * 1000
 func PriorityClasses() []schedulingv1.PriorityClass {
 	return []schedulingv1.PriorityClass{
 		{
-			ObjectMeta:  metav1.ObjectMeta{Name: "system-node-critical"},
+			Name:        "system-node-critical",
 			Value:       systemCriticalPriority + 1000,
 			Description: "Used for system critical pods that must not be moved from their current node.",
 		},
 		{
-			ObjectMeta:  metav1.ObjectMeta{Name: "system-cluster-critical"},
+			Name:        "system-cluster-critical",
 			Value:       systemCriticalPriority,
 			Description: "Used for system critical pods that must run in the cluster, but can be moved to another node if necessary.",
 		},

@@ -169,7 +169,7 @@ func parseSubject(f []string) rbacv1.Subject {
 func Namespaces() []corev1.Namespace {
 	var out []corev1.Namespace
 	for _, n := range []string{metav1.NamespaceDefault, metav1.NamespaceSystem, metav1.NamespacePublic, corev1.NamespaceNodeLease} {
-		out = append(out, corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: n}})
+		out = append(out, corev1.Namespace{Name: n})
 	}
 	return out
 }

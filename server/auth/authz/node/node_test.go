@@ -8,12 +8,10 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	resourcev1 "k8s.io/api/resource/v1"
 	storagev1 "k8s.io/api/storage/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/kubernetes/fake"
-	"k8s.io/utils/ptr"
 
 	"skiff/internal/kube/informers"
 )
@@ -37,11 +35,11 @@ func web() *corev1.Pod {
 		return corev1.Volume{Name: name, VolumeSource: s}
 	}
 	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "web"},
+		Namespace: "shop", Name: "web",
 		Spec: corev1.PodSpec{
 			NodeName: "box", ServiceAccountName: "robot", ImagePullSecrets: []corev1.LocalObjectReference{*local("pull")},
 			InitContainers: []corev1.Container{env("init", "initmap")}, Containers: []corev1.Container{env("main", "mainmap")},
-			ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: ptr.To("gpus")}},
+			ResourceClaims: []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: new("gpus")}},
 			Volumes: []corev1.Volume{
 				volume("a", corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "volume"}}),
 				volume("b", corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: *local("volumemap")}}),
@@ -53,14 +51,14 @@ func web() *corev1.Pod {
 				volume("f", corev1.VolumeSource{CSI: &corev1.CSIVolumeSource{NodePublishSecretRef: local("csi")}}),
 			},
 		},
-		Status: corev1.PodStatus{ResourceClaimStatuses: []corev1.PodResourceClaimStatus{{Name: "x", ResourceClaimName: ptr.To("made")}}},
+		Status: corev1.PodStatus{ResourceClaimStatuses: []corev1.PodResourceClaimStatus{{Name: "x", ResourceClaimName: new("made")}}},
 	}
 }
 
 func newAuthorizer(t *testing.T) *Authorizer {
 	t.Helper()
 	volume := func(name, claim, secret string) *corev1.PersistentVolume {
-		return &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PersistentVolumeSpec{
+		return &corev1.PersistentVolume{Name: name, Spec: corev1.PersistentVolumeSpec{
 			ClaimRef: &corev1.ObjectReference{Namespace: "shop", Name: claim},
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{
 				NodeStageSecretRef:         &corev1.SecretReference{Namespace: "storage", Name: secret},
@@ -70,10 +68,10 @@ func newAuthorizer(t *testing.T) *Authorizer {
 	}
 	client := fake.NewClientset(
 		volume("pv-data", "data", "stage"), volume("pv-other", "other", "stage-other"),
-		&storagev1.VolumeAttachment{ObjectMeta: metav1.ObjectMeta{Name: "here"}, Spec: storagev1.VolumeAttachmentSpec{NodeName: "box"}},
-		&storagev1.VolumeAttachment{ObjectMeta: metav1.ObjectMeta{Name: "there"}, Spec: storagev1.VolumeAttachmentSpec{NodeName: "bax"}},
-		&discoveryv1.EndpointSlice{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "skiff-ingress-ipv6"}, Endpoints: []discoveryv1.Endpoint{{NodeName: ptr.To("box")}}},
-		&resourcev1.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: "mine"}, Spec: resourcev1.ResourceSliceSpec{NodeName: ptr.To("box")}},
+		&storagev1.VolumeAttachment{Name: "here", Spec: storagev1.VolumeAttachmentSpec{NodeName: "box"}},
+		&storagev1.VolumeAttachment{Name: "there", Spec: storagev1.VolumeAttachmentSpec{NodeName: "bax"}},
+		&discoveryv1.EndpointSlice{Namespace: "kube-system", Name: "skiff-ingress-ipv6", Endpoints: []discoveryv1.Endpoint{{NodeName: new("box")}}},
+		&resourcev1.ResourceSlice{Name: "mine", Spec: resourcev1.ResourceSliceSpec{NodeName: new("box")}},
 	)
 	factory := informers.New(client, informers.Options{})
 	a, err := New(factory.Pods(), client, nil)
@@ -83,7 +81,7 @@ func newAuthorizer(t *testing.T) *Authorizer {
 	mirror := web()
 	mirror.Name, mirror.Spec.ImagePullSecrets = "mirror", []corev1.LocalObjectReference{*local("mirrored")}
 	mirror.Annotations = map[string]string{corev1.MirrorPodAnnotationKey: "x"}
-	there := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "there"}, Spec: corev1.PodSpec{NodeName: "bax", ServiceAccountName: "other", ImagePullSecrets: []corev1.LocalObjectReference{*local("foreign")}}}
+	there := &corev1.Pod{Namespace: "shop", Name: "there", Spec: corev1.PodSpec{NodeName: "bax", ServiceAccountName: "other", ImagePullSecrets: []corev1.LocalObjectReference{*local("foreign")}}}
 	for _, p := range []*corev1.Pod{web(), mirror, there} {
 		if err := factory.Pods().Informer().GetIndexer().Add(p); err != nil {
 			t.Fatal(err)
@@ -97,7 +95,7 @@ func TestAuthorize(t *testing.T) {
 	const unrelated = "no relationship found between node 'box' and this object"
 	// Each line contains: verb, group or -, resource[/subresource], namespace or -, name or -,
 	// optionally a field selector, and then "ok" or the reason after a bar.
-	for _, line := range strings.Split(strings.TrimSpace(`
+	for line := range strings.SplitSeq(strings.TrimSpace(`
 get - secrets shop pull | ok
 get - secrets shop volume | ok
 get - secrets shop projected | ok

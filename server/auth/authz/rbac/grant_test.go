@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	rbacv1 "k8s.io/api/rbac/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/kubernetes/fake"
 
@@ -18,11 +17,11 @@ func TestRoleCountsOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = factory.Roles().Informer().GetIndexer().Add(&rbacv1.Role{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "r"}, Rules: make([]rbacv1.PolicyRule, 100)})
+	_ = factory.Roles().Informer().GetIndexer().Add(&rbacv1.Role{Namespace: "a", Name: "r", Rules: make([]rbacv1.PolicyRule, 100)})
 	for i := range 100 {
 		_ = a.bindings.Add(&rbacv1.RoleBinding{
-			ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: fmt.Sprint(i)},
-			RoleRef:    rbacv1.RoleRef{Kind: "Role", Name: "r"}, Subjects: []rbacv1.Subject{{Kind: rbacv1.UserKind, Name: "u"}},
+			Namespace: "a", Name: fmt.Sprint(i),
+			RoleRef: rbacv1.RoleRef{Kind: "Role", Name: "r"}, Subjects: []rbacv1.Subject{{Kind: rbacv1.UserKind, Name: "u"}},
 		})
 	}
 	if rules, err := a.Rules(&user.DefaultInfo{Name: "u"}, "a"); len(rules) != 100 || err != nil {

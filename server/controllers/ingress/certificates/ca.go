@@ -127,7 +127,7 @@ func (i *Issuer) getOrCreate(ctx context.Context, name string, kind corev1.Secre
 	if err != nil {
 		return nil, err
 	}
-	return i.Client.Create(ctx, &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: name}, Type: kind, Data: data}, metav1.CreateOptions{})
+	return i.Client.Create(ctx, &corev1.Secret{Name: name, Type: kind, Data: data}, metav1.CreateOptions{})
 }
 
 // newAuthority returns a CA whose validity does not depend on the clock, which may be wrong at the first start. Its name

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
@@ -178,7 +177,7 @@ func (i *Issuer) at(t time.Time) reconcile.Result {
 
 func newSecret(name, host string) *corev1.Secret {
 	return &corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ingressconfig.Namespace, Name: name, Annotations: map[string]string{hostAnnotation: host}},
-		Type:       ingressconfig.SecretType,
+		Namespace: ingressconfig.Namespace, Name: name, Annotations: map[string]string{hostAnnotation: host},
+		Type: ingressconfig.SecretType,
 	}
 }

@@ -103,7 +103,7 @@ func TestNextOrder(t *testing.T) {
 			"the clock is fast": {-80 * day, map[string]string{acmeAnnotation: LetsEncrypt, orderedAnnotation: at(0)}, maxBackoff},
 		} {
 			data, err := sign(&x509.Certificate{NotBefore: now.Add(tt.issued), NotAfter: now.Add(tt.issued + 90*day)}, nil)
-			if got := i.nextOrder(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Annotations: tt.annotations}, Data: data}).Sub(now); err != nil || got != tt.want {
+			if got := i.nextOrder(&corev1.Secret{Annotations: tt.annotations, Data: data}).Sub(now); err != nil || got != tt.want {
 				t.Errorf("%s: the next order is in %s, want %s; error: %v", name, got, tt.want, err)
 			}
 		}

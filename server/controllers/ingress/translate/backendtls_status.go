@@ -33,7 +33,7 @@ func (t *translator) finishBackendPolicy(p *BackendPolicy) {
 		for _, g := range t.serviceUsers[target.NamespacedName] {
 			ancestors = append(ancestors, gatewayv1.ParentReference{
 				Group: ptr.To[gatewayv1.Group](gatewayv1.GroupName), Kind: ptr.To[gatewayv1.Kind]("Gateway"),
-				Namespace: ptr.To(gatewayv1.Namespace(g.Object.Namespace)), Name: gatewayv1.ObjectName(g.Object.Name),
+				Namespace: new(gatewayv1.Namespace(g.Object.Namespace)), Name: gatewayv1.ObjectName(g.Object.Name),
 			})
 		}
 		svc := t.Objects.Service(target.Namespace, target.Name)

@@ -226,7 +226,7 @@ func (t *translator) addHosts(owner object, listeners []*listener) error {
 			l.automatic, l.unresolved = false, problem(gatewayv1.ListenerReasonInvalidCertificateRef, "Skiff provides no certificate for a host of another namespace; see the events of the "+owner.kind)
 		}
 		h := ingressconfig.Host{
-			Binding: ingressconfig.Binding{Port: l.port, Host: l.host}, Isolated: l.host != "" && l.spec.Protocol != gatewayv1.TLSProtocolType,
+			Port: l.port, Host: l.host, Isolated: l.host != "" && l.spec.Protocol != gatewayv1.TLSProtocolType,
 			HTTPS: l.spec.Protocol == gatewayv1.HTTPSProtocolType, ClientAuth: l.clientAuth,
 		}
 		for _, c := range l.certificates {
@@ -275,7 +275,7 @@ func (g *Gateway) Status(addresses []string, unreachable *Problem) gatewayv1.Gat
 	}
 	if g.Object.Spec.AllowedListeners != nil {
 		rejected := func(s *ListenerSet) bool { return s.rejection() != nil }
-		status.AttachedListenerSets = ptr.To(int32(len(slices.DeleteFunc(slices.Clone(g.ListenerSets), rejected))))
+		status.AttachedListenerSets = new(int32(len(slices.DeleteFunc(slices.Clone(g.ListenerSets), rejected))))
 	}
 	return status
 }

@@ -228,7 +228,7 @@ func (i *ingress) addTLS(entry networkingv1.IngressTLS, ruleHosts []string, publ
 // addCertificates does nothing for a guest, which must not replace the owner's.
 func (i *ingress) addCertificates(host string, names []string) {
 	if _, owner := i.hosts.Covering(host); len(names) > 0 && (host == "" || owner.Namespace == i.GetNamespace()) {
-		i.draft.addHost(ingressconfig.Host{Binding: ingressconfig.Binding{Port: i.class.HTTPS, Host: host}, Certificates: names})
+		i.draft.addHost(ingressconfig.Host{Port: i.class.HTTPS, Host: host, Certificates: names})
 	}
 }
 

@@ -49,7 +49,7 @@ const maxTargets = 64
 
 // ReadPolicy converts a custom resource, whatever its content.
 func ReadPolicy(u *unstructured.Unstructured) *Policy {
-	p := &Policy{ObjectMeta: metav1.ObjectMeta{Namespace: u.GetNamespace(), Name: u.GetName(), ResourceVersion: u.GetResourceVersion()}, Kind: u.GetKind()}
+	p := &Policy{Namespace: u.GetNamespace(), Name: u.GetName(), ResourceVersion: u.GetResourceVersion(), Kind: u.GetKind()}
 	p.BackendTLS = readBackendTLS(u)
 	spec, _ := u.Object["spec"].(map[string]any)
 	for _, field := range []string{"targetRef", "targetRefs", "targetSelectors"} {

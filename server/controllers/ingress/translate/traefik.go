@@ -34,10 +34,9 @@ func (o *Traefik) object() object { return object{o, o.apiVersion, o.kind} }
 
 // ReadTraefik converts an object, whatever its content. The types of the specs only have fields that are implemented or harmless.
 func ReadTraefik(u *unstructured.Unstructured) *Traefik {
-	o := &Traefik{apiVersion: u.GetAPIVersion(), kind: u.GetKind(), ObjectMeta: metav1.ObjectMeta{
+	o := &Traefik{apiVersion: u.GetAPIVersion(), kind: u.GetKind(),
 		Namespace: u.GetNamespace(), Name: u.GetName(), UID: u.GetUID(), ResourceVersion: u.GetResourceVersion(), CreationTimestamp: u.GetCreationTimestamp(),
-		Labels: u.GetLabels(), Annotations: u.GetAnnotations(),
-	}}
+		Labels: u.GetLabels(), Annotations: u.GetAnnotations()}
 	delete(o.Annotations, "kubectl.kubernetes.io/last-applied-configuration")
 	o.spec = map[string]any{
 		"IngressRoute": &ingressRouteSpec{}, "Middleware": &middlewareSpec{}, "ServersTransport": &serversTransportSpec{}, "TLSOption": &tlsOptionSpec{}, "TLSStore": &tlsStoreSpec{},

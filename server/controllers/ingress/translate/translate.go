@@ -210,9 +210,9 @@ func Translate(in Input) *Output {
 		parents: map[ingressconfig.Source]routeParent{}, bundles: map[ingressconfig.Source]bundleResult{}, clientAuths: map[usedBinding]*ingressconfig.ClientAuth{},
 		backendPolicies: map[servicePort]*BackendPolicy{}, serviceUsers: map[types.NamespacedName][]*Gateway{},
 		out: &Output{
-			Allocations: Allocations{TargetPorts: map[GatewayPort]uint16{}, checkedBundles: map[string]error{}},
-			Trust:       map[string]map[string][]byte{},
-			Ports:       map[uint16]ingressconfig.Port{}, Configs: map[string]*ingressconfig.Config{},
+			TargetPorts: map[GatewayPort]uint16{}, checkedBundles: map[string]error{},
+			Trust: map[string]map[string][]byte{},
+			Ports: map[uint16]ingressconfig.Port{}, Configs: map[string]*ingressconfig.Config{},
 			Copies: map[string]*corev1.Secret{}, Automatic: map[string]CertificateRequest{}, ClassOf: map[*networkingv1.Ingress]*IngressClass{},
 		},
 	}

@@ -42,7 +42,7 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{T: t, secrets: map[string]*corev1.Secret{}, Input: Input{Now: now, ReservedPorts: []int32{6443}}}
+	c := &cluster{T: t, secrets: map[string]*corev1.Secret{}, Now: now, ReservedPorts: []int32{6443}}
 	c.Objects = c
 	c.IsInside = netip.MustParsePrefix("192.168.1.0/28").Contains
 	c.ConfigMap, c.SystemCAs = func(string, string) *corev1.ConfigMap { return nil }, func() []byte { return nil }

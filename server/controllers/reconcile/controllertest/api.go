@@ -113,7 +113,7 @@ func (a *API) Unserve(group string) {
 func (a *API) Config() *rest.Config {
 	return &rest.Config{
 		Host: "http://api.test", Transport: a, QPS: -1,
-		ContentConfig: rest.ContentConfig{ContentType: "application/json", AcceptContentTypes: "application/json"},
+		ContentType: "application/json", AcceptContentTypes: "application/json",
 	}
 }
 
@@ -173,7 +173,7 @@ func (a *API) serve(r *request) (any, error) {
 				return nil, err
 			}
 		}
-		return &metav1.Status{TypeMeta: metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: "Success"}, nil
+		return &metav1.Status{Kind: "Status", APIVersion: "v1", Status: "Success"}, nil
 	}
 	return nil, apierrors.NewMethodNotSupported(r.gr(), r.verb)
 }

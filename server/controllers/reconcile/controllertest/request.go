@@ -131,7 +131,7 @@ func (r *request) selects(o *object) bool {
 	set := fields.Set{}
 	for _, f := range r.fields.Requirements() {
 		var v any = o.Object
-		for _, p := range strings.Split(f.Field, ".") {
+		for p := range strings.SplitSeq(f.Field, ".") {
 			m, _ := v.(map[string]any)
 			v = m[p]
 		}
@@ -154,9 +154,9 @@ func (r *request) shape(o *object) any {
 func (a *API) discover(parts []string) any {
 	switch {
 	case len(parts) == 1 && parts[0] == "api":
-		return metav1.APIVersions{TypeMeta: metav1.TypeMeta{Kind: "APIVersions"}, Versions: []string{"v1"}}
+		return metav1.APIVersions{Kind: "APIVersions", Versions: []string{"v1"}}
 	case len(parts) == 1 && parts[0] == "apis":
-		list := metav1.APIGroupList{TypeMeta: metav1.TypeMeta{Kind: "APIGroupList", APIVersion: "v1"}}
+		list := metav1.APIGroupList{Kind: "APIGroupList", APIVersion: "v1"}
 		for _, g := range groups[1:] {
 			name, version, _ := strings.Cut(g, "/")
 			v := metav1.GroupVersionForDiscovery{GroupVersion: g, Version: version}
@@ -165,7 +165,7 @@ func (a *API) discover(parts []string) any {
 		return list
 	case len(parts) == 2 && parts[0] == "api" || len(parts) == 3 && parts[0] == "apis":
 		gv := strings.Join(parts[1:], "/")
-		list := metav1.APIResourceList{TypeMeta: metav1.TypeMeta{Kind: "APIResourceList", APIVersion: "v1"}, GroupVersion: gv}
+		list := metav1.APIResourceList{Kind: "APIResourceList", APIVersion: "v1", GroupVersion: gv}
 		for gvr, res := range a.resources {
 			if gvr.GroupVersion().String() == gv {
 				list.APIResources = append(list.APIResources, metav1.APIResource{

@@ -108,7 +108,7 @@ func file(ar *txtar.Archive, name string) string {
 // apply creates or updates the objects of a YAML file. The controllers handle each before the next one exists.
 // Otherwise, the order in which they see objects of different kinds would depend on the machine's load.
 func (s *session) apply(text string) error {
-	for _, doc := range strings.Split(text, "---\n") {
+	for doc := range strings.SplitSeq(text, "---\n") {
 		if strings.TrimSpace(doc) == "" {
 			continue
 		}

@@ -165,7 +165,7 @@ func (a *API) delete(r *request, name string) (any, error) {
 		now.SetFinalizers(finalizers)
 	}
 	if now.GetDeletionTimestamp() == nil {
-		now.SetDeletionTimestamp(ptr.To(metav1.Now()))
+		now.SetDeletionTimestamp(new(metav1.Now()))
 		var grace int64
 		node, _, _ := unstructured.NestedString(now.Object, "spec", "nodeName")
 		phase, _, _ := unstructured.NestedString(now.Object, "status", "phase")

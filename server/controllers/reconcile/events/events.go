@@ -53,10 +53,8 @@ func (p *pendingEvent) estimateSize() int {
 
 func (p *pendingEvent) event() *corev1.Event {
 	return &corev1.Event{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: fmt.Sprintf("%v.%x", p.regarding.Name, p.at.UnixNano()), Namespace: cmp.Or(p.regarding.Namespace, metav1.NamespaceDefault),
-			Annotations: p.annotations,
-		},
+		Name: fmt.Sprintf("%v.%x", p.regarding.Name, p.at.UnixNano()), Namespace: cmp.Or(p.regarding.Namespace, metav1.NamespaceDefault),
+		Annotations:    p.annotations,
 		InvolvedObject: *p.regarding, Reason: p.reason, Message: p.message, Type: p.eventType,
 		FirstTimestamp: metav1.NewTime(p.at), LastTimestamp: metav1.NewTime(p.at), Count: 1,
 		Source:              corev1.EventSource{Component: p.from.component, Host: p.from.host},

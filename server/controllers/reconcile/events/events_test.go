@@ -24,8 +24,8 @@ func TestRecorder(t *testing.T) {
 		e := controllertest.NewEnv(t)
 		sink := events.NewBroadcaster(e.Client, e.Clock, slog.New(slog.DiscardHandler))
 		rec := sink.NewRecorder("test-controller")
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", Namespace: "ns", UID: "u"}}
-		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n"}}
+		pod := &corev1.Pod{Name: "p", Namespace: "ns", UID: "u"}
+		node := &corev1.Node{Name: "n"}
 		for range 5 {
 			rec.Eventf(pod, corev1.EventTypeWarning, "Failed", "try %s", "again")
 			synctest.Wait()
@@ -66,7 +66,7 @@ func TestNodeRecorder(t *testing.T) {
 		e := controllertest.NewEnv(t)
 		sink := events.NewBroadcaster(e.Client, e.Clock, slog.New(slog.DiscardHandler))
 		defer sink.Close()
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", Namespace: "ns"}}
+		pod := &corev1.Pod{Name: "p", Namespace: "ns"}
 		sink.NewNodeRecorder(nil, "kubelet", "one").Event(pod, corev1.EventTypeNormal, "Started", "Container started")
 		synctest.Wait()
 
@@ -102,7 +102,7 @@ func TestBurst(t *testing.T) {
 				defer sink.Close()
 				rec := sink.NewRecorder("default-scheduler")
 				for i := range tc.events {
-					pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("web-5d8f7c9b64-", i), Namespace: "production", UID: "0c5ab1f6-7d52-4b0e-9a43-5f1e8d2c6b79"}}
+					pod := &corev1.Pod{Name: fmt.Sprint("web-5d8f7c9b64-", i), Namespace: "production", UID: "0c5ab1f6-7d52-4b0e-9a43-5f1e8d2c6b79"}
 					rec.Event(pod, corev1.EventTypeNormal, "Scheduled", tc.message)
 				}
 				close(answer)

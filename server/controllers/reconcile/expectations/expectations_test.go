@@ -43,7 +43,7 @@ func TestSynced(t *testing.T) {
 }
 
 func pod(uid string, deleting bool) *corev1.Pod {
-	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: types.UID(uid)}}
+	p := &corev1.Pod{UID: types.UID(uid)}
 	if deleting {
 		p.DeletionTimestamp = &metav1.Time{}
 	}

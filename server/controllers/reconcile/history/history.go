@@ -94,12 +94,10 @@ func New(o Owner, template *corev1.PodTemplateSpec, revision int64, collisions i
 	}
 	hash := hashOf(raw, collisions)
 	rev := &appsv1.ControllerRevision{
-		ObjectMeta: metav1.ObjectMeta{
-			Name: name(o.GetName(), hash), Namespace: o.GetNamespace(),
-			Labels: maps.Clone(template.Labels), Annotations: maps.Clone(o.GetAnnotations()),
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(o.Object, o.Kind)},
-		},
-		Data: runtime.RawExtension{Raw: raw}, Revision: revision,
+		Name: name(o.GetName(), hash), Namespace: o.GetNamespace(),
+		Labels: maps.Clone(template.Labels), Annotations: maps.Clone(o.GetAnnotations()),
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(o.Object, o.Kind)},
+		Data:            runtime.RawExtension{Raw: raw}, Revision: revision,
 	}
 	metav1.SetMetaDataLabel(&rev.ObjectMeta, o.HashLabel, hash)
 	return rev, nil
@@ -169,14 +167,14 @@ func (c Client) Ensure(ctx context.Context, o Owner, template *corev1.PodTemplat
 	if err != nil {
 		return nil, err
 	}
-	for i := len(revs) - 1; i >= 0; i-- {
-		if !EqualRevision(revs[i], want) {
+	for i, rev := range slices.Backward(revs) {
+		if !EqualRevision(rev, want) {
 			continue
 		}
 		if i == len(revs)-1 {
-			return revs[i], nil
+			return rev, nil
 		}
-		up := revs[i].DeepCopy()
+		up := rev.DeepCopy()
 		up.Revision = want.Revision
 		return c.API.AppsV1().ControllerRevisions(up.Namespace).Update(ctx, up, metav1.UpdateOptions{})
 	}

@@ -39,12 +39,10 @@ func FromTemplate(t *corev1.PodTemplateSpec, owner metav1.Object, ref *metav1.Ow
 		prefix = owner.GetName()
 	}
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{
-			GenerateName: prefix, Namespace: owner.GetNamespace(),
-			Labels: maps.Clone(t.Labels), Annotations: maps.Clone(t.Annotations),
-			Finalizers: slices.Clone(t.Finalizers),
-		},
-		Spec: *t.Spec.DeepCopy(),
+		GenerateName: prefix, Namespace: owner.GetNamespace(),
+		Labels: maps.Clone(t.Labels), Annotations: maps.Clone(t.Annotations),
+		Finalizers: slices.Clone(t.Finalizers),
+		Spec:       *t.Spec.DeepCopy(),
 	}
 	if ref != nil {
 		pod.OwnerReferences = []metav1.OwnerReference{*ref}

@@ -12,7 +12,6 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 	clocktesting "k8s.io/utils/clock/testing"
-	"k8s.io/utils/ptr"
 
 	"skiff/internal/kube/informers"
 	"skiff/server/controllers/reconcile/pods"
@@ -86,7 +85,7 @@ func TestRoom(t *testing.T) {
 	add := func(namespace, owner string, n int, status corev1.PodStatus, change ...func(*corev1.Pod)) {
 		for range n {
 			p := pod(fmt.Sprintf("p%d", len(all.ListKeys())), change...)
-			p.Namespace, p.OwnerReferences, p.Status = namespace, []metav1.OwnerReference{{UID: types.UID(owner), Controller: ptr.To(true)}}, status
+			p.Namespace, p.OwnerReferences, p.Status = namespace, []metav1.OwnerReference{{UID: types.UID(owner), Controller: new(true)}}, status
 			if err := all.Add(p); err != nil {
 				t.Fatal(err)
 			}

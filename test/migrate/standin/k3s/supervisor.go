@@ -99,8 +99,8 @@ func (s *server) admit(name, ip, password string) (admission, error) {
 	secret, err := secrets.Get(context.Background(), name+".node-password.k3s", metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		secret, err = secrets.Create(context.Background(), &corev1.Secret{
-			ObjectMeta: metav1.ObjectMeta{Name: name + ".node-password.k3s"},
-			Type:       "k3s.cattle.io/node-password", Immutable: new(true), StringData: map[string]string{"hash": hash},
+			Name: name + ".node-password.k3s",
+			Type: "k3s.cattle.io/node-password", Immutable: new(true), StringData: map[string]string{"hash": hash},
 		}, metav1.CreateOptions{})
 	}
 	if err != nil {

@@ -67,7 +67,7 @@ func (tt *target) authenticate(sent []pair) []pair {
 	if find(sent, "CHAP_I") == "" {
 		return nil
 	}
-	mutual := chap{Credentials: Credentials{User: tt.TargetUser, Password: tt.TargetPassword}}
+	mutual := chap{User: tt.TargetUser, Password: tt.TargetPassword}
 	answer, err := mutual.answer(append(sent, pair{"CHAP_A", tt.algorithm}))
 	if err != nil {
 		tt.t.Error(err)
