@@ -26,22 +26,20 @@ require (
 	github.com/fxamacker/cbor/v2 v2.10.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
-	github.com/go-openapi/core/json v0.0.6 // indirect
-	github.com/go-openapi/go-yaml v0.2.0 // indirect
 	github.com/go-openapi/jsonpointer v1.0.6 // indirect
 	github.com/go-openapi/jsonreference v1.0.5 // indirect
-	github.com/go-openapi/swag v0.34.0 // indirect
-	github.com/go-openapi/swag/cmdutils v0.34.0 // indirect
-	github.com/go-openapi/swag/conv v0.34.0 // indirect
-	github.com/go-openapi/swag/fileutils v0.34.0 // indirect
-	github.com/go-openapi/swag/jsonutils v0.34.0 // indirect
-	github.com/go-openapi/swag/loading v0.34.0 // indirect
-	github.com/go-openapi/swag/mangling v0.34.0 // indirect
-	github.com/go-openapi/swag/netutils v0.34.0 // indirect
-	github.com/go-openapi/swag/pools v0.34.0 // indirect
-	github.com/go-openapi/swag/stringutils v0.34.0 // indirect
-	github.com/go-openapi/swag/typeutils v0.34.0 // indirect
-	github.com/go-openapi/swag/yamlutils v0.34.0 // indirect
+	github.com/go-openapi/swag v0.29.3 // indirect
+	github.com/go-openapi/swag/cmdutils v0.29.3 // indirect
+	github.com/go-openapi/swag/conv v0.29.3 // indirect
+	github.com/go-openapi/swag/fileutils v0.29.3 // indirect
+	github.com/go-openapi/swag/jsonutils v0.29.3 // indirect
+	github.com/go-openapi/swag/loading v0.29.3 // indirect
+	github.com/go-openapi/swag/mangling v0.29.3 // indirect
+	github.com/go-openapi/swag/netutils v0.29.3 // indirect
+	github.com/go-openapi/swag/pools v0.29.3 // indirect
+	github.com/go-openapi/swag/stringutils v0.29.3 // indirect
+	github.com/go-openapi/swag/typeutils v0.29.3 // indirect
+	github.com/go-openapi/swag/yamlutils v0.29.3 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect
 	github.com/google/gnostic-models v0.7.1 // indirect
 	github.com/google/go-cmp v0.7.0 // indirect

@@ -166,9 +166,7 @@ require (
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/go-logr/zapr v1.3.0 // indirect
 	github.com/go-openapi/analysis v0.25.5 // indirect
-	github.com/go-openapi/core/json v0.0.6 // indirect
 	github.com/go-openapi/errors v0.22.8 // indirect
-	github.com/go-openapi/go-yaml v0.2.0 // indirect
 	github.com/go-openapi/jsonpointer v1.0.6 // indirect
 	github.com/go-openapi/jsonreference v1.0.5 // indirect
 	github.com/go-openapi/loads v0.25.0 // indirect
@@ -176,18 +174,18 @@ require (
 	github.com/go-openapi/runtime/server-middleware v0.30.0 // indirect
 	github.com/go-openapi/spec v0.22.9 // indirect
 	github.com/go-openapi/strfmt v0.27.0 // indirect
-	github.com/go-openapi/swag v0.34.0 // indirect
-	github.com/go-openapi/swag/cmdutils v0.34.0 // indirect
-	github.com/go-openapi/swag/conv v0.34.0 // indirect
-	github.com/go-openapi/swag/fileutils v0.34.0 // indirect
-	github.com/go-openapi/swag/jsonutils v0.34.0 // indirect
-	github.com/go-openapi/swag/loading v0.34.0 // indirect
-	github.com/go-openapi/swag/mangling v0.34.0 // indirect
-	github.com/go-openapi/swag/netutils v0.34.0 // indirect
-	github.com/go-openapi/swag/pools v0.34.0 // indirect
-	github.com/go-openapi/swag/stringutils v0.34.0 // indirect
-	github.com/go-openapi/swag/typeutils v0.34.0 // indirect
-	github.com/go-openapi/swag/yamlutils v0.34.0 // indirect
+	github.com/go-openapi/swag v0.29.3 // indirect
+	github.com/go-openapi/swag/cmdutils v0.29.3 // indirect
+	github.com/go-openapi/swag/conv v0.29.3 // indirect
+	github.com/go-openapi/swag/fileutils v0.29.3 // indirect
+	github.com/go-openapi/swag/jsonutils v0.29.3 // indirect
+	github.com/go-openapi/swag/loading v0.29.3 // indirect
+	github.com/go-openapi/swag/mangling v0.29.3 // indirect
+	github.com/go-openapi/swag/netutils v0.29.3 // indirect
+	github.com/go-openapi/swag/pools v0.29.3 // indirect
+	github.com/go-openapi/swag/stringutils v0.29.3 // indirect
+	github.com/go-openapi/swag/typeutils v0.29.3 // indirect
+	github.com/go-openapi/swag/yamlutils v0.29.3 // indirect
 	github.com/go-openapi/validate v0.26.1 // indirect
 	github.com/go-viper/mapstructure/v2 v2.5.0 // indirect
 	github.com/gobwas/glob v0.2.3 // indirect

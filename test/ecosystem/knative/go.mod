@@ -57,22 +57,20 @@ require (
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/go-logr/zapr v1.3.0 // indirect
-	github.com/go-openapi/core/json v0.0.6 // indirect
-	github.com/go-openapi/go-yaml v0.2.0 // indirect
 	github.com/go-openapi/jsonpointer v1.0.6 // indirect
 	github.com/go-openapi/jsonreference v1.0.5 // indirect
-	github.com/go-openapi/swag v0.34.0 // indirect
-	github.com/go-openapi/swag/cmdutils v0.34.0 // indirect
-	github.com/go-openapi/swag/conv v0.34.0 // indirect
-	github.com/go-openapi/swag/fileutils v0.34.0 // indirect
-	github.com/go-openapi/swag/jsonutils v0.34.0 // indirect
-	github.com/go-openapi/swag/loading v0.34.0 // indirect
-	github.com/go-openapi/swag/mangling v0.34.0 // indirect
-	github.com/go-openapi/swag/netutils v0.34.0 // indirect
-	github.com/go-openapi/swag/pools v0.34.0 // indirect
-	github.com/go-openapi/swag/stringutils v0.34.0 // indirect
-	github.com/go-openapi/swag/typeutils v0.34.0 // indirect
-	github.com/go-openapi/swag/yamlutils v0.34.0 // indirect
+	github.com/go-openapi/swag v0.29.3 // indirect
+	github.com/go-openapi/swag/cmdutils v0.29.3 // indirect
+	github.com/go-openapi/swag/conv v0.29.3 // indirect
+	github.com/go-openapi/swag/fileutils v0.29.3 // indirect
+	github.com/go-openapi/swag/jsonutils v0.29.3 // indirect
+	github.com/go-openapi/swag/loading v0.29.3 // indirect
+	github.com/go-openapi/swag/mangling v0.29.3 // indirect
+	github.com/go-openapi/swag/netutils v0.29.3 // indirect
+	github.com/go-openapi/swag/pools v0.29.3 // indirect
+	github.com/go-openapi/swag/stringutils v0.29.3 // indirect
+	github.com/go-openapi/swag/typeutils v0.29.3 // indirect
+	github.com/go-openapi/swag/yamlutils v0.29.3 // indirect
 	github.com/gobuffalo/flect v1.0.3 // indirect
 	github.com/gogo/protobuf v1.3.2 // indirect
 	github.com/golang-jwt/jwt/v4 v4.5.2 // indirect
