@@ -250,3 +250,6 @@ replace (
 	k8s.io/sample-controller => k8s.io/sample-controller v0.37.4
 	k8s.io/streaming => k8s.io/streaming v0.37.4
 )
+
+// In v1.25, queries have another result, with which this program does not compile.
+replace github.com/prometheus/client_golang => github.com/prometheus/client_golang v1.24.1

@@ -47,7 +47,7 @@ require (
 	github.com/go-openapi/swag/stringutils v0.29.3 // indirect
 	github.com/go-openapi/swag/typeutils v0.29.3 // indirect
 	github.com/go-openapi/swag/yamlutils v0.29.3 // indirect
-	github.com/gobwas/glob v1.1.0 // indirect
+	github.com/gobwas/glob v0.2.3 // indirect
 	github.com/goccy/go-json v0.11.2 // indirect
 	github.com/golang/glog v1.2.5 // indirect
 	github.com/google/cel-go v0.29.2 // indirect
@@ -155,6 +155,7 @@ require (
 
 // The commits of cert-controller and frameworks cannot be downloaded, so all four are as in 3.23.1.
 exclude (
+	github.com/gobwas/glob v1.1.0
 	github.com/open-policy-agent/cert-controller v0.16.1-0.20261117234107-32045c478dc2
 	github.com/open-policy-agent/frameworks/constraint v0.0.0-20261207015924-d5552c6adcde
 	github.com/open-policy-agent/opa v1.23.0

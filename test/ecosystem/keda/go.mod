@@ -331,3 +331,6 @@ exclude github.com/google/gnostic-models v0.7.1
 
 // The release has this version too.
 replace github.com/prometheus/prometheus => github.com/prometheus/prometheus v0.304.2
+
+// In v1.25, queries have another result, with which this program does not compile.
+replace github.com/prometheus/client_golang => github.com/prometheus/client_golang v1.24.1
