@@ -10,6 +10,7 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
 	"skiff/internal/kube/workload"
+	"skiff/internal/network/tlsconfig"
 	"skiff/internal/protocol/health"
 	"skiff/server/cluster/membership"
 	"skiff/server/history"
@@ -51,6 +52,7 @@ func (cp *controlPlane) makeHealth(rights authorizer.UnconditionalAuthorizer) {
 func (cp *controlPlane) dialPeer(ctx context.Context, network, address string) (net.Conn, error) {
 	return (&tls.Dialer{NetDialer: &net.Dialer{Timeout: 2 * time.Second}, Config: &tls.Config{
 		MinVersion: tls.VersionTLS12, RootCAs: cp.state.PKI.Server.Pool(), ServerName: "kubernetes.default.svc", GetClientCertificate: cp.clientCertificate.GetClientCertificate,
+		CurvePreferences: tlsconfig.ClusterCurves,
 	}}).DialContext(ctx, network, address)
 }
 

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"skiff/internal/network/tlsconfig"
 )
 
 const (
@@ -219,7 +221,7 @@ func (l *serverTransport) connectTo(ctx context.Context, server string, protocol
 func (l *serverTransport) tls(protocols []string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, RootCAs: l.roots.Load(), ServerName: apiServerName, NextProtos: protocols,
-		VerifyConnection: rejectNodeCertificate,
+		VerifyConnection: rejectNodeCertificate, CurvePreferences: tlsconfig.ClusterCurves,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			if c := l.certificate(); c != nil {
 				return c, nil

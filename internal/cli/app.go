@@ -52,6 +52,9 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return ingress.Main(ctx, args, stderr)
 	}
 	app := newApp(stdout, stderr)
+	if command, _ := findCommand(app, args); command != nil && (command.Name == "server" || command.Name == "agent") {
+		app.Commands = []*cli.Command{command} // the flags of the others would take 0.3 MiB for as long as it runs
+	}
 	app.Metadata = map[string]any{argumentsKey: slices.Clone(args)}
 	err := app.RunContext(ctx, flagsFirst(app, expandMigrate(args)))
 	var code exitCode

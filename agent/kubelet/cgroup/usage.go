@@ -301,7 +301,7 @@ func ReadFile(path string) []byte {
 		size += n
 		// The kernel returns a short file at once.
 		if n == 0 || size < len(buf)/2 || size >= maxFile {
-			return buf[:size]
+			return bytes.Clone(buf[:size]) // so that buf stays on the stack
 		}
 		buf = append(buf, make([]byte, len(buf))...)
 	}

@@ -1,6 +1,6 @@
-// Package tlsconfig configures the TLS versions and cipher suites of a process's listeners.
-// The default ones have forward secrecy and do not use CBC, which has had several
-// vulnerabilities (Lucky 13).
+// Package tlsconfig configures the TLS versions and cipher suites of a process's listeners, and
+// the key exchange within the cluster. The default suites have forward secrecy and do not use CBC,
+// which has had several vulnerabilities (Lucky 13).
 package tlsconfig
 
 import (
@@ -24,6 +24,11 @@ var defaults = []uint16{
 	tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
 	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 }
+
+// ClusterCurves are the CurvePreferences for connections to the cluster's servers and nodes, which choose the first.
+// By default, Go also makes a P-384 key for each handshake, and keeps 250 KiB of tables for that. With this list, a
+// peer that needs one has to ask for it (RFC 8446, section 4.1.4).
+var ClusterCurves = []tls.CurveID{tls.X25519MLKEM768, tls.CurveP384, tls.CurveP256}
 
 // Parse parses the values of the flags tls-min-version ("VersionTLS12") and tls-cipher-suites
 // (Go's names), as in upstream's components. Empty values mean the defaults.

@@ -2,6 +2,8 @@ package tlsconfig_test
 
 import (
 	"crypto/tls"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -39,6 +41,32 @@ func TestParse(t *testing.T) {
 		_, err := tlsconfig.Parse(tt.version, suites)
 		if tt.want == "" != (err == nil) || err != nil && !strings.HasPrefix(err.Error(), tt.want) {
 			t.Errorf("%s %s: %v", tt.version, tt.suites, err)
+		}
+	}
+}
+
+// TestClusterCurves includes servers that are not Skiff's, such as the kubelets of other nodes.
+func TestClusterCurves(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		server *tls.Config
+		want   tls.CurveID
+	}{
+		{"Skiff", tlsconfig.Options{}.Apply(&tls.Config{}), tls.X25519MLKEM768},
+		{"without ML-KEM", &tls.Config{CurvePreferences: []tls.CurveID{tls.X25519, tls.CurveP256}}, tls.CurveP256},
+		{"TLS 1.2", &tls.Config{MaxVersion: tls.VersionTLS12}, tls.CurveP384},
+	} {
+		s := httptest.NewUnstartedServer(http.NotFoundHandler())
+		s.TLS = tt.server
+		s.StartTLS()
+		defer s.Close()
+		conn, err := tls.Dial("tcp", s.Listener.Addr().String(), &tls.Config{InsecureSkipVerify: true, CurvePreferences: tlsconfig.ClusterCurves})
+		if err != nil {
+			t.Fatalf("%s: %v", tt.name, err)
+		}
+		defer conn.Close()
+		if got := conn.ConnectionState().CurveID; got != tt.want {
+			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
 		}
 	}
 }

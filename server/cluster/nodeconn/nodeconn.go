@@ -18,6 +18,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
+	"skiff/internal/network/tlsconfig"
 	"skiff/internal/pki"
 	"skiff/internal/protocol/volumedata"
 	"skiff/server/registry"
@@ -134,16 +135,18 @@ func (c *Connector) newTransports(node string) *transports {
 	}
 	data := newTransport(api, &tls.Config{
 		MinVersion: tls.VersionTLS12, ServerName: volumedata.ServerName(node), GetClientCertificate: c.Identity.GetClientCertificate,
-		InsecureSkipVerify: true, VerifyConnection: verifyAs(node, c.roots),
+		InsecureSkipVerify: true, VerifyConnection: verifyAs(node, c.roots), CurvePreferences: tlsconfig.ClusterCurves,
 	})
 	data.MaxIdleConns, data.MaxIdleConnsPerHost, data.IdleConnTimeout, data.ResponseHeaderTimeout = 4, 4, dialTimeout, 2*time.Minute
 	return &transports{
 		data: data,
 		checked: newTransport(api, &tls.Config{
 			MinVersion: tls.VersionTLS12, RootCAs: c.roots, ServerName: node, GetClientCertificate: c.Identity.GetClientCertificate,
+			CurvePreferences: tlsconfig.ClusterCurves,
 		}),
 		unchecked: newTransport(api, &tls.Config{
 			MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, ServerName: node, GetClientCertificate: c.Identity.GetClientCertificate,
+			CurvePreferences: tlsconfig.ClusterCurves,
 		}),
 		// Like upstream, do not verify the certificates of pods.
 		network: newTransport(network, &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}),

@@ -24,6 +24,7 @@ import (
 
 	"skiff/internal/host/hostnet"
 	"skiff/internal/host/userlimit"
+	"skiff/internal/network/tlsconfig"
 	"skiff/internal/pki"
 )
 
@@ -235,7 +236,7 @@ func (n *Network) DialProtocol(ctx context.Context, address, protocol string) (n
 	}
 	own := n.own.Load()
 	dialer := tls.Dialer{NetDialer: hostnet.DirectDialer(), Config: &tls.Config{
-		MinVersion: tls.VersionTLS13, NextProtos: []string{protocol}, ServerName: pki.PeerName,
+		MinVersion: tls.VersionTLS13, NextProtos: []string{protocol}, ServerName: pki.PeerName, CurvePreferences: tlsconfig.ClusterCurves,
 		RootCAs: own.authority.Pool(), GetClientCertificate: own.certificate.GetClientCertificate,
 	}}
 	conn, err := dialer.DialContext(ctx, "tcp", address)
