@@ -1,6 +1,7 @@
 package connlimit
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/netip"
@@ -62,6 +63,9 @@ type Conn struct {
 	limiter *Limiter
 	charged int
 	shares  []*share
+	closed  bool
+	// cancel ends the context of its requests.
+	cancel func()
 }
 
 // share is one entry of a connection in the limiter.
@@ -148,7 +152,23 @@ func (c *Conn) Read(p []byte) (int, error) {
 // Close implements net.Conn.
 func (c *Conn) Close() error {
 	c.Move(nil)
+	c.mu.Lock()
+	if c.closed = true; c.cancel != nil {
+		c.cancel()
+	}
+	c.mu.Unlock()
 	return c.Conn.Close()
+}
+
+// untilClosed returns a context for the connection's requests, whose memory is no longer charged after Close. net/http
+// only notices that in a read, and does not read while it has unread bytes.
+func (c *Conn) untilClosed(ctx context.Context) context.Context {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if ctx, c.cancel = context.WithCancel(ctx); c.closed {
+		c.cancel()
+	}
+	return ctx
 }
 
 // CloseWrite passes on the end of a stream.

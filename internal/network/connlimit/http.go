@@ -61,7 +61,7 @@ func ConfigureServer(s *http.Server) *http.Server {
 		if withConn != nil {
 			ctx = withConn(ctx, c)
 		}
-		return context.WithValue(ctx, connKey{}, c)
+		return context.WithValue(c.(*httpConn).account.untilClosed(ctx), connKey{}, c)
 	}
 	return s
 }

@@ -1,9 +1,12 @@
 package connlimit
 
 import (
+	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestHTTP1 checks that a head is charged by the parts that it can be split into, and a body not at all.
@@ -36,5 +39,32 @@ func TestHTTP1(t *testing.T) {
 	}
 	if size := HeadSize("/", http.Header{"Trailer": {many("a,")}}); size < parts*FieldSize/2 {
 		t.Errorf("parsed trailers: %d bytes", size)
+	}
+}
+
+// TestCloseEndsRequests uses a request with an unread body, so that net/http does not watch the connection.
+func TestCloseEndsRequests(t *testing.T) {
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan struct{})
+	server := ConfigureServer(&http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		FromContext(r.Context()).Charge(100 * ConnSize)
+		<-r.Context().Done()
+		close(ended)
+	})})
+	go server.Serve(ListenHTTP(Listen(socket, 10), nil))
+	defer server.Close()
+	conn, err := net.Dial("tcp", socket.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	io.WriteString(conn, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx")
+	select {
+	case <-ended:
+	case <-time.After(time.Minute):
+		t.Fatal("the request has outlived its connection")
 	}
 }
