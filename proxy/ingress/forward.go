@@ -90,6 +90,7 @@ func (f *forwarding) rewrite(p *httputil.ProxyRequest) {
 	changeHeaders(out.Header, f.route.RequestHeaders)
 	f.mirror(out)
 	changeHeaders(out.Header, f.backend.RequestHeaders)
+	f.countHop(out.Header)
 }
 
 // webSocketHeaders are spelled as in RFC 6455, not as Go does, because some servers compare them exactly.

@@ -33,6 +33,7 @@ type exchange struct {
 	query      url.Values
 	// regexpSteps is an upper bound for the work that regular expressions have needed.
 	regexpSteps int
+	hops        int
 
 	// match and route are nil if there is none. backend is nil until it is chosen.
 	match   *match
@@ -56,7 +57,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // handle passes a request through all steps. Each one returns true if it has responded.
 func (x *exchange) handle() {
 	x.identifyClient(x.t.proxiesOf(x.port))
-	if x.rejectAtPort() || x.rejectMalformed() || x.answerChallenge() || x.rejectMisdirected() {
+	if x.rejectAtPort() || x.rejectMalformed() || x.rejectLoop() || x.answerChallenge() || x.rejectMisdirected() {
 		return
 	}
 	if x.match = x.t.find(x); x.match == nil {

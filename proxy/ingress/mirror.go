@@ -20,7 +20,7 @@ const (
 
 // mirror sends copies of a request in the background. It leaves out upgrades, and bodies that are large or of unknown size.
 func (f *forwarding) mirror(r *http.Request) {
-	if len(f.route.Mirrors) == 0 || r.ContentLength < 0 || r.ContentLength > maxMirroredBody || r.Header.Get("Upgrade") != "" {
+	if len(f.route.Mirrors) == 0 || f.hops > maxMirroredHops || r.ContentLength < 0 || r.ContentLength > maxMirroredBody || r.Header.Get("Upgrade") != "" {
 		return
 	}
 	var body []byte
@@ -39,7 +39,7 @@ func (f *forwarding) mirror(r *http.Request) {
 			continue
 		}
 		copied := r.Clone(context.Background())
-		if body != nil {
+		if f.countHop(copied.Header); body != nil {
 			copied.Body = io.NopCloser(bytes.NewReader(body))
 		}
 		go func() { // ends after mirrorTimeout

@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/http/httptrace"
+	"net/url"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -44,13 +47,34 @@ func (f *forwarding) attempt(r *http.Request, t *transports, preferred string) (
 		context.AfterFunc(r.Context(), cancel) // the response's body outlives this call
 	}
 	f.chosen = next[0].id
-	return t.send(r.Clone(ctx), f.backend, next[0])
+	return t.send(r.Clone(sendOnce(ctx)), f.backend, next[0])
 }
 
-// shouldRetry is false for a status once there is a body, because bodies are streamed and not kept.
+// sentKey is the context key for an *atomic.Bool that is set when a request has been written.
+type sentKey struct{}
+
+var errConnectionLost = errors.New("the backend has closed the connection without a response")
+
+// sendOnce returns the context for a request that the transport must not repeat by itself. After a lost connection, it
+// would try all that are idle, without a pause, whatever the route says.
+func sendOnce(ctx context.Context) context.Context {
+	sent := new(atomic.Bool)
+	return httptrace.WithClientTrace(context.WithValue(ctx, sentKey{}, sent), &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
+}
+
+// refuseRepetition is the Proxy of transports, because that is the only hook that can fail before each try.
+func refuseRepetition(r *http.Request) (*url.URL, error) {
+	if sent, ok := r.Context().Value(sentKey{}).(*atomic.Bool); ok && sent.Load() {
+		return nil, errConnectionLost
+	}
+	return nil, nil
+}
+
+// shouldRetry is false for a status once there is a body, because bodies are streamed and not kept. In a loop, each hop would
+// multiply the attempts.
 func (f *forwarding) shouldRetry(r *http.Request, resp *http.Response, err error) bool {
 	if err != nil {
 		return errors.Is(err, errNoEndpoints) || f.canRetry(r, err)
 	}
-	return f.body == nil && slices.Contains(f.route.Retry.Statuses, resp.StatusCode)
+	return f.body == nil && resp.StatusCode != http.StatusLoopDetected && slices.Contains(f.route.Retry.Statuses, resp.StatusCode)
 }

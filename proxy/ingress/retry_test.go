@@ -63,3 +63,26 @@ func TestRetryPolicyAfterConnectionErrors(t *testing.T) {
 		f.expect(post()+post(), "\ndata", want)
 	}
 }
+
+// TestRetryPolicyOnUsedConnections checks that net/http adds no attempts of its own.
+func TestRetryPolicyOnUsedConnections(t *testing.T) {
+	for _, c := range []struct {
+		request        string
+		retries, wants int
+	}{{"GET h/drop", 0, 1}, {"GET h/drop", 2, 3}, {"POST h/drop", 2, 1}} {
+		f := newFixture(t)
+		f.configure(`routes: [{retry: {retries: ` + strconv.Itoa(c.retries) + `}}]`)
+		var attempts atomic.Int32
+		f.setEndpoints("web", f.backend(func(_ http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/drop" {
+				attempts.Add(1)
+				panic(http.ErrAbortHandler)
+			}
+		}))
+		f.expect(f.ask("GET h/"), "200 OK")
+		f.expect(f.ask(c.request, "Idempotency-Key: 1"), "502 Bad")
+		if got := int(attempts.Load()); got != c.wants {
+			t.Errorf("%s with %d retries: the backend got %d requests, want %d", c.request, c.retries, got, c.wants)
+		}
+	}
+}

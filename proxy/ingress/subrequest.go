@@ -20,6 +20,7 @@ func (x *exchange) send(ctx context.Context, to *ingressconfig.Subrequest, metho
 	if header["User-Agent"] == nil {
 		header["User-Agent"] = []string{""} // net/http would name itself
 	}
+	x.countHop(header)
 	var target url.URL
 	path, query, _ := strings.Cut(x.expandTemplate(to.URI, about), "?")
 	setEscapedPath(&target, path)

@@ -56,7 +56,7 @@ func (s *server) newTransport(p ingressconfig.Protocol, config *tls.Config) *htt
 	protocols.SetUnencryptedHTTP2(p == ingressconfig.H2C)
 	protocols.SetHTTP2(p == ingressconfig.H2)
 	return &http.Transport{
-		Protocols: protocols, DialContext: s.dial, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
+		Protocols: protocols, DialContext: s.dial, Proxy: refuseRepetition, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		MaxIdleConns: 1024, MaxIdleConnsPerHost: 256, IdleConnTimeout: backendIdleTimeout, ExpectContinueTimeout: time.Second,
 		TLSClientConfig: config, TLSHandshakeTimeout: headerTimeout,
 		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: receiveWindow, MaxReadFrameSize: 16 << 10, SendPingTimeout: 10 * time.Minute},

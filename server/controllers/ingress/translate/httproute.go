@@ -51,7 +51,7 @@ func (c *ruleContext) httpRule(from gatewayv1.HTTPRouteRule) ingressconfig.Route
 	}
 	timeouts := ptr.Deref(from.Timeouts, gatewayv1.HTTPRouteTimeouts{})
 	if from.Retry != nil {
-		r.Retry, r.Timeouts.Request = retryOf(from.Retry, duration(timeouts.BackendRequest)), duration(timeouts.Request)
+		r.Retry, r.Timeouts.Request = c.retryOf(from.Retry, duration(timeouts.BackendRequest)), duration(timeouts.Request)
 	} else { // there is only one request to a backend, unless that fails at once
 		r.Timeouts.Request = cmp.Or(duration(timeouts.BackendRequest), duration(timeouts.Request))
 	}
@@ -59,15 +59,21 @@ func (c *ruleContext) httpRule(from gatewayv1.HTTPRouteRule) ingressconfig.Route
 }
 
 const (
-	// maxRetries limits the work that one request causes the proxy, which tenants share.
+	// maxRetries and maxBackoff limit what one request costs the proxy, which tenants share. It may not notice that a client
+	// with an unread body has left, and the pauses even outlast the route.
 	maxRetries     = 10
+	maxBackoff     = 5 * time.Second
 	defaultBackoff = 25 * time.Millisecond
 )
 
 // retryOf implements GEP-1731. timeout is for each attempt.
-func retryOf(from *gatewayv1.HTTPRouteRetry, timeout time.Duration) *ingressconfig.Retry {
+func (c *ruleContext) retryOf(from *gatewayv1.HTTPRouteRetry, timeout time.Duration) *ingressconfig.Retry {
+	retries, backoff := max(0, ptr.Deref(from.Attempts, 1)), cmp.Or(duration(from.Backoff), defaultBackoff)
+	if retries > maxRetries || backoff > maxBackoff {
+		c.warn(c.route, "RetryLimited", "retry.attempts is limited to %d, and retry.backoff to %s", maxRetries, maxBackoff)
+	}
 	return &ingressconfig.Retry{
-		Retries: min(max(0, ptr.Deref(from.Attempts, 1)), maxRetries), Backoff: cmp.Or(duration(from.Backoff), defaultBackoff), Timeout: timeout,
+		Retries: min(retries, maxRetries), Backoff: min(backoff, maxBackoff), Timeout: timeout,
 		Statuses: convertAll(from.Codes, func(code gatewayv1.HTTPRouteRetryStatusCode) int { return int(code) }),
 	}
 }
