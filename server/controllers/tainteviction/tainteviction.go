@@ -6,8 +6,11 @@
 package tainteviction
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -31,7 +34,7 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 	if err := pods.AddIndexers(pod.Informer()); err != nil {
 		return reconcile.Controller{}, err
 	}
-	r := &reconciler{client: client, events: events, clock: clk, started: clk.Now(), pods: pod.Informer().GetIndexer(), nodes: node.Lister()}
+	r := &reconciler{client: client, events: events, clock: clk, started: clk.Now(), pods: pod.Informer().GetIndexer(), nodes: node.Lister(), seen: map[nodeTaint]time.Time{}}
 	return reconcile.Controller{
 		Name: "taint-eviction", Reconciler: r, Workers: 8,
 		Sources: []reconcile.Source{
@@ -49,10 +52,20 @@ type reconciler struct {
 	started time.Time
 	pods    cache.Indexer
 	nodes   corelisters.NodeLister
+
+	mu sync.Mutex
+	// seen has when this server first saw each taint, because kubectl does not set timeAdded. After an
+	// election, the periods for such a taint begin again, as all do upstream.
+	seen map[nodeTaint]time.Time
 }
 
-func noExecuteTaints(n *corev1.Node) []corev1.Taint {
-	var out []corev1.Taint
+type nodeTaint struct{ node, key, value string }
+
+// noExecuteTaints accepts nil.
+func noExecuteTaints(n *corev1.Node) (out []corev1.Taint) {
+	if n == nil {
+		return nil
+	}
 	for _, t := range n.Spec.Taints {
 		if t.Effect == corev1.TaintEffectNoExecute {
 			out = append(out, t)
@@ -62,17 +75,12 @@ func noExecuteTaints(n *corev1.Node) []corev1.Taint {
 }
 
 func (r *reconciler) onNode(old, new *corev1.Node, enqueue func(string)) {
-	if new == nil {
+	name, taints := cmp.Or(new, old).Name, noExecuteTaints(new)
+	if apiequality.Semantic.DeepEqual(noExecuteTaints(old), taints) {
 		return
 	}
-	was := []corev1.Taint(nil)
-	if old != nil {
-		was = noExecuteTaints(old)
-	}
-	if apiequality.Semantic.DeepEqual(was, noExecuteTaints(new)) {
-		return
-	}
-	on, err := pods.OnNode(r.pods, new.Name)
+	r.see(name, taints)
+	on, err := pods.OnNode(r.pods, name)
 	if err != nil {
 		return
 	}
@@ -81,14 +89,27 @@ func (r *reconciler) onNode(old, new *corev1.Node, enqueue func(string)) {
 	}
 }
 
+// see records the taints that a node has now.
+func (r *reconciler) see(node string, taints []corev1.Taint) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	current := map[nodeTaint]time.Time{}
+	for _, t := range taints {
+		key := nodeTaint{node, t.Key, t.Value}
+		current[key] = cmp.Or(r.seen[key], r.clock.Now())
+	}
+	maps.DeleteFunc(r.seen, func(key nodeTaint, _ time.Time) bool { return key.node == node })
+	maps.Copy(r.seen, current)
+}
+
 func (r *reconciler) onPod(old, new *corev1.Pod, enqueue func(string)) {
 	if new == nil || new.Spec.NodeName == "" {
 		return
 	}
-	if old != nil && old.Spec.NodeName != "" && len(old.Spec.Tolerations) == len(new.Spec.Tolerations) && pods.IsReady(old) == pods.IsReady(new) {
+	if n, err := r.nodes.Get(new.Spec.NodeName); err != nil || len(noExecuteTaints(n)) == 0 {
 		return
 	}
-	if n, err := r.nodes.Get(new.Spec.NodeName); err == nil && len(noExecuteTaints(n)) > 0 {
+	if old == nil || old.Spec.NodeName == "" || pods.IsReady(old) != pods.IsReady(new) || !apiequality.Semantic.DeepEqual(old.Spec.Tolerations, new.Spec.Tolerations) {
 		enqueue(reconcile.Key(new))
 	}
 }
@@ -119,53 +140,51 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 }
 
 // evictionTime returns the time when the pod must be evicted. It returns false if the pod tolerates
-// the taints indefinitely. Each toleration period starts when the taint was added, or when the pod stopped being ready on a
-// node that is not.
-func (r *reconciler) evictionTime(p *corev1.Pod, taints []corev1.Taint) (time.Time, bool) {
-	var first time.Time
-	found := false
-	for i := range taints {
-		t := &taints[i]
-		since := r.clock.Now()
-		if t.TimeAdded != nil {
-			since = t.TimeAdded.Time
+// the taints indefinitely. As upstream, only the first toleration that matches a taint counts.
+func (r *reconciler) evictionTime(p *corev1.Pod, taints []corev1.Taint) (first time.Time, found bool) {
+	for _, t := range taints {
+		if t.Key == corev1.TaintNodeNotReady && pods.IsReady(p) {
+			continue
 		}
-		// The whole cluster may have been switched off, one box after the other. They need time to boot.
-		if t.Key == corev1.TaintNodeNotReady || t.Key == corev1.TaintNodeUnreachable {
-			since = slices.MaxFunc([]time.Time{since, r.started}, time.Time.Compare)
-		}
-		if ready := pods.Condition(p, corev1.PodReady); t.Key == corev1.TaintNodeNotReady && ready != nil {
-			if ready.Status == corev1.ConditionTrue {
-				continue
-			}
-			since = slices.MaxFunc([]time.Time{since, ready.LastTransitionTime.Time}, time.Time.Compare)
-		}
-		at, forever, tolerated := since, false, false
-		var shortest *int64
-		for j := range p.Spec.Tolerations {
-			tol := &p.Spec.Tolerations[j]
-			if !tol.ToleratesTaint(klog.Background(), t, true) {
-				continue
-			}
-			tolerated = true
-			if tol.TolerationSeconds == nil {
-				continue
-			}
-			if shortest == nil || *tol.TolerationSeconds < *shortest {
-				shortest = tol.TolerationSeconds
-			}
-		}
-		switch {
-		case !tolerated:
+		i := slices.IndexFunc(p.Spec.Tolerations, func(tol corev1.Toleration) bool { return tol.ToleratesTaint(klog.Background(), &t, true) })
+		if i < 0 {
 			return time.Time{}, true
-		case shortest == nil:
-			forever = true
-		default:
-			at = since.Add(seconds.Duration(max(*shortest, 0)))
 		}
-		if !forever && (!found || at.Before(first)) {
-			first, found = at, true
+		if period := p.Spec.Tolerations[i].TolerationSeconds; period != nil {
+			if at := r.toleratesSince(p, t).Add(seconds.Duration(max(*period, 0))); !found || at.Before(first) {
+				first, found = at, true
+			}
 		}
 	}
 	return first, found
+}
+
+// toleratesSince returns the start of a toleration period: when the taint was added, or when the pod came to the node,
+// or when it stopped being ready on a node that is not, whichever was last.
+func (r *reconciler) toleratesSince(p *corev1.Pod, t corev1.Taint) time.Time {
+	times := []time.Time{r.addedAt(p.Spec.NodeName, t), p.CreationTimestamp.Time}
+	if scheduled := pods.Condition(p, corev1.PodScheduled); scheduled != nil {
+		times = append(times, scheduled.LastTransitionTime.Time)
+	}
+	// The whole cluster may have been switched off, one box after the other. They need time to boot.
+	if t.Key == corev1.TaintNodeNotReady || t.Key == corev1.TaintNodeUnreachable {
+		times = append(times, r.started)
+	}
+	if ready := pods.Condition(p, corev1.PodReady); t.Key == corev1.TaintNodeNotReady && ready != nil {
+		times = append(times, ready.LastTransitionTime.Time)
+	}
+	return slices.MaxFunc(times, time.Time.Compare)
+}
+
+// addedAt returns when a node got a taint, as far as that is known.
+func (r *reconciler) addedAt(node string, t corev1.Taint) time.Time {
+	if t.TimeAdded != nil {
+		return t.TimeAdded.Time
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if at, ok := r.seen[nodeTaint{node, t.Key, t.Value}]; ok {
+		return at
+	}
+	return r.clock.Now() // onNode is about to see it
 }
