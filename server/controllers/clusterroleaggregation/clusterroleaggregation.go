@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/kubernetes"
 	rbaclisters "k8s.io/client-go/listers/rbac/v1"
 
@@ -54,7 +55,7 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	if err != nil {
 		return reconcile.Result{}, err
 	}
-	rules, err := r.aggregate(role)
+	rules, err := r.aggregate([]rbacv1.PolicyRule{}, role, sets.New[string]())
 	if err != nil || apiequality.Semantic.DeepEqual(rules, role.Rules) {
 		return reconcile.Result{}, err
 	}
@@ -64,8 +65,21 @@ func (r *reconciler) Reconcile(ctx context.Context, key string) (reconcile.Resul
 	return reconcile.Result{}, err
 }
 
-func (r *reconciler) aggregate(role *rbacv1.ClusterRole) ([]rbacv1.PolicyRule, error) {
-	rules := []rbacv1.PolicyRule{}
+// aggregate appends the rules that a role selects. It follows the selectors of other aggregated roles and ignores the rules
+// that they have now: in a cycle, those would be passed around forever, even after their source has been deleted.
+func (r *reconciler) aggregate(rules []rbacv1.PolicyRule, role *rbacv1.ClusterRole, visited sets.Set[string]) ([]rbacv1.PolicyRule, error) {
+	if visited.Has(role.Name) {
+		return rules, nil
+	}
+	visited.Insert(role.Name)
+	if role.AggregationRule == nil {
+		for _, rule := range role.Rules {
+			if !slices.ContainsFunc(rules, func(have rbacv1.PolicyRule) bool { return apiequality.Semantic.DeepEqual(have, rule) }) {
+				rules = append(rules, rule)
+			}
+		}
+		return rules, nil
+	}
 	for i := range role.AggregationRule.ClusterRoleSelectors {
 		s, err := metav1.LabelSelectorAsSelector(&role.AggregationRule.ClusterRoleSelectors[i])
 		if err != nil {
@@ -77,13 +91,8 @@ func (r *reconciler) aggregate(role *rbacv1.ClusterRole) ([]rbacv1.PolicyRule, e
 		}
 		slices.SortFunc(found, func(a, b *rbacv1.ClusterRole) int { return cmp.Compare(a.Name, b.Name) })
 		for _, f := range found {
-			if f.Name == role.Name {
-				continue
-			}
-			for _, rule := range f.Rules {
-				if !slices.ContainsFunc(rules, func(have rbacv1.PolicyRule) bool { return apiequality.Semantic.DeepEqual(have, rule) }) {
-					rules = append(rules, rule)
-				}
+			if rules, err = r.aggregate(rules, f, visited); err != nil {
+				return nil, err
 			}
 		}
 	}
