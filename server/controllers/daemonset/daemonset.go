@@ -41,11 +41,12 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 		return reconcile.Controller{}, err
 	}
 	tracker := expectations.New(podInformer.GetIndexer())
+	limiter := pods.NewCreationLimiter(podInformer.GetIndexer(), events, clk)
 	r := &reconciler{
-		client: client, control: pods.Control{Client: client, Events: events, Expectations: tracker}, clock: clk,
+		client: client, control: pods.Control{Client: client, Events: events, Expectations: tracker, Limiter: limiter}, clock: clk,
 		sets: sets.Lister(), nodes: nodes.Lister(), pods: podInformer.GetIndexer(),
 		history:      history.Client{API: client, Lister: revisions.Lister()},
-		expectations: tracker, limiter: pods.NewCreationLimiter(podInformer.GetIndexer(), events, clk),
+		expectations: tracker, limiter: limiter,
 	}
 	orphan := func(p *corev1.Pod, enqueue func(string)) {
 		controllerref.EnqueueMatching(sets.Informer().GetIndexer(), p, func(s *appsv1.DaemonSet) *metav1.LabelSelector { return s.Spec.Selector }, enqueue)

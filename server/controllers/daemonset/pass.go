@@ -200,7 +200,7 @@ func (d *syncState) createPods(ctx context.Context) error {
 		return err
 	}
 	_, err = pods.SlowStartBatch(room, func(i int) error {
-		_, err := d.control.Create(ctx, d.key, d.newPod(d.create[i]), d.set)
+		_, err := d.control.Create(ctx, d.key, d.newPod(d.create[i]), d.set, d.set.Spec.Selector)
 		return err
 	})
 	return err

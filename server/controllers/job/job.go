@@ -49,10 +49,11 @@ func New(client kubernetes.Interface, f informers.Factory, events record.EventRe
 		return reconcile.Controller{}, err
 	}
 	tracker := expectations.New(podInformer.GetIndexer())
+	limiter := pods.NewCreationLimiter(podInformer.GetIndexer(), events, clk)
 	r := &reconciler{
-		client: client, control: pods.Control{Client: client, Events: events, Expectations: tracker}, clock: clk,
+		client: client, control: pods.Control{Client: client, Events: events, Expectations: tracker, Limiter: limiter}, clock: clk,
 		jobs: jobInformer.Lister(), pods: podInformer.GetIndexer(), backoffRecords: map[string]backoffRecord{}, released: map[string]map[types.UID]bool{},
-		limiter:      pods.NewCreationLimiter(podInformer.GetIndexer(), events, clk),
+		limiter:      limiter,
 		expectations: tracker, jobExpectations: expectations.New(jobInformer.Informer().GetIndexer()),
 	}
 	orphan := func(p *corev1.Pod, enqueue func(string)) {

@@ -85,7 +85,7 @@ func (p *syncState) create(ctx context.Context, n int) (int32, error) {
 	}
 	var made atomic.Int32
 	_, err := pods.SlowStartBatch(len(indexes), func(i int) error {
-		pod, err := p.control.Create(ctx, p.key, p.newPod(indexes[i]), p.job)
+		pod, err := p.control.Create(ctx, p.key, p.newPod(indexes[i]), p.job, p.job.Spec.Selector)
 		if pod != nil {
 			made.Add(1)
 		}

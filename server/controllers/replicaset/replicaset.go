@@ -53,9 +53,10 @@ func newController(name string, k adapter, client kubernetes.Interface, f inform
 		return reconcile.Controller{}, err
 	}
 	tracker := expectations.New(podInformer.GetIndexer())
+	limiter := pods.NewCreationLimiter(podInformer.GetIndexer(), events, clk)
 	r := &reconciler{
-		adapter: k, control: pods.Control{Client: client, Events: events, Expectations: tracker}, clock: clk,
-		pods: podInformer.GetIndexer(), expectations: tracker, limiter: pods.NewCreationLimiter(podInformer.GetIndexer(), events, clk),
+		adapter: k, control: pods.Control{Client: client, Events: events, Expectations: tracker, Limiter: limiter}, clock: clk,
+		pods: podInformer.GetIndexer(), expectations: tracker, limiter: limiter,
 	}
 	return reconcile.Controller{
 		Name: name, Reconciler: r, Workers: 5,
@@ -194,7 +195,7 @@ func (r *reconciler) manage(ctx context.Context, key string, rs *appsv1.ReplicaS
 		}
 		ref := metav1.NewControllerRef(rs, r.adapter.gvk())
 		_, err = pods.SlowStartBatch(room, func(int) error {
-			_, err := r.control.Create(ctx, key, pods.FromTemplate(&rs.Spec.Template, rs, ref), owner)
+			_, err := r.control.Create(ctx, key, pods.FromTemplate(&rs.Spec.Template, rs, ref), owner, rs.Spec.Selector)
 			return err
 		})
 		return err

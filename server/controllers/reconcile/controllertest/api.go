@@ -248,6 +248,9 @@ func (a *API) create(r *request) (any, error) {
 	o.SetAPIVersion(r.res.gvr.GroupVersion().String())
 	o.SetKind(r.res.kind)
 	if r.res.kind == "Pod" {
+		if o.GetLabels()["test"] == "relabeled" {
+			o.SetLabels(map[string]string{"set-by": "admission"})
+		}
 		if p, _, _ := unstructured.NestedString(o.Object, "status", "phase"); p == "" {
 			_ = unstructured.SetNestedField(o.Object, "Pending", "status", "phase")
 		}

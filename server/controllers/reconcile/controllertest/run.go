@@ -58,7 +58,8 @@ type Build func(e Env) ([]reconcile.Controller, error)
 //
 // The controllers have the users and roles that they have in a server; see Enforce.
 //
-// Pods with the label test=broken never become ready. Nodes reject pods with test=refused.
+// Pods with the label test=broken never become ready. Nodes reject pods with test=refused. Admission
+// replaces the labels of those with test=relabeled.
 //
 // The flag -update rewrites the files of expect and peek.
 func Script(t *testing.T, build Build) { ScriptDir(t, "testdata", build) }

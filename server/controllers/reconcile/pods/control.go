@@ -29,6 +29,8 @@ type Control struct {
 	Client       kubernetes.Interface
 	Events       record.EventRecorder
 	Expectations *expectations.Tracker
+	// Limiter is only needed for Create.
+	Limiter *CreationLimiter
 }
 
 // FromTemplate returns a pod with a generated name that owner controls.
@@ -50,10 +52,24 @@ func FromTemplate(t *corev1.PodTemplateSpec, owner metav1.Object, ref *metav1.Ow
 	return pod
 }
 
-// Create creates a pod. If the namespace is being deleted, it returns neither a pod nor an error.
-func (c Control) Create(ctx context.Context, key string, pod *corev1.Pod, owner runtime.Object) (*corev1.Pod, error) {
+var errRelabeled = apierrors.NewForbidden(corev1.Resource("pods"), "",
+	errors.New("a mutating webhook or admission policy changes the labels of new pods, so that the selector no longer matches them"))
+
+// Create creates a pod for an owner with a selector. If the namespace is being deleted, it returns neither a pod nor an error.
+//
+// If admission changes the labels so that the selector does not match, the owner would release the pod and create the next
+// one, without end. Such a pod is deleted, and Create fails until a backoff has passed.
+func (c Control) Create(ctx context.Context, key string, pod *corev1.Pod, owner runtime.Object, selector *metav1.LabelSelector) (*corev1.Pod, error) {
+	const place = "!labels"
 	if len(pod.Labels) == 0 {
 		return nil, errors.New("unable to create pods, no labels")
+	}
+	selected, err := metav1.LabelSelectorAsSelector(selector)
+	if err != nil {
+		return nil, err
+	}
+	if c.Limiter.isInBackoff(owner.(metav1.Object), place) {
+		return nil, errRelabeled
 	}
 	out, err := c.Client.CoreV1().Pods(pod.Namespace).Create(ctx, pod, metav1.CreateOptions{})
 	if apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
@@ -67,6 +83,12 @@ func (c Control) Create(ctx context.Context, key string, pod *corev1.Pod, owner 
 		return nil, err
 	}
 	c.Expectations.Wrote(key, out.ResourceVersion)
+	if !selected.Matches(labels.Set(out.Labels)) {
+		c.Limiter.Backoff(owner.(metav1.Object), place)
+		c.Events.Eventf(owner, corev1.EventTypeWarning, "FailedCreate", "Error creating: %v", errRelabeled)
+		_, err := c.Delete(ctx, key, out, owner)
+		return nil, cmp.Or[error](err, errRelabeled)
+	}
 	c.Events.Eventf(owner, corev1.EventTypeNormal, "SuccessfulCreate", "Created pod: %v", out.Name)
 	return out, nil
 }

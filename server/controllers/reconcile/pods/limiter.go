@@ -70,7 +70,7 @@ func (c *CreationLimiter) Backoff(owner metav1.Object, place string) time.Durati
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.clock.Now()
-	key := fmt.Sprintf("%s/%d/%s", owner.GetUID(), owner.GetGeneration(), place)
+	key := backoffKey(owner, place)
 	last := c.backoffs[key]
 	if left := last.since.Add(last.length).Sub(now); left > 0 {
 		return left
@@ -81,6 +81,18 @@ func (c *CreationLimiter) Backoff(owner metav1.Object, place string) time.Durati
 	}
 	c.backoffs[key] = backoff{since: now, length: min(max(2*last.length, initialBackoff), maxBackoff)}
 	return 0
+}
+
+// isInBackoff reports whether Backoff would return more than 0. It does not begin the next backoff.
+func (c *CreationLimiter) isInBackoff(owner metav1.Object, place string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	last := c.backoffs[backoffKey(owner, place)]
+	return last.since.Add(last.length).After(c.clock.Now())
+}
+
+func backoffKey(owner metav1.Object, place string) string {
+	return fmt.Sprintf("%s/%d/%s", owner.GetUID(), owner.GetGeneration(), place)
 }
 
 func (b backoff) forgotten(now time.Time) bool { return now.Sub(b.since) > 2*maxBackoff }
