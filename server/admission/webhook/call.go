@@ -120,6 +120,8 @@ func (c *caller) outcome(ctx context.Context, inv *invocation, w *write, took ti
 	}
 	c.metrics.failOpen(inv)
 	annotateFailure(ctx, inv, w)
-	c.log.Warn("a webhook failed, ignoring it because of its failurePolicy", "webhook", inv.name, "resource", w.Resource.GroupResource().String(), "err", failed.err)
+	inv.warnings.Do(func() {
+		c.log.Warn("a webhook failed, ignoring it because of its failurePolicy", "webhook", inv.name, "resource", w.Resource.GroupResource().String(), "err", failed.err)
+	})
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -43,6 +44,8 @@ type hook struct {
 	reinvoked bool
 	// closed is set when its configuration has changed.
 	closed atomic.Bool
+	// warnings limits the log lines about ignored failures, of which each write in the cluster can have one.
+	warnings rate.Sometimes
 
 	selectors func() (namespaces, objects labels.Selector, err error)
 	condition func() matchconditions.Matcher
@@ -83,9 +86,9 @@ func newHook(cfg *Config, configuration string, index int, w *admissionv1.Valida
 		id: fmt.Sprintf("%s/%s/%d", configuration, w.Name, index), configuration: configuration, name: w.Name,
 		client: w.ClientConfig, rules: w.Rules, namespaces: w.NamespaceSelector, objects: w.ObjectSelector, conditions: w.MatchConditions,
 		equivalent:    w.MatchPolicy != nil && *w.MatchPolicy == admissionv1.Equivalent,
-		ignoreFailure: w.FailurePolicy != nil && *w.FailurePolicy == admissionv1.Ignore,
-		quiet:         w.SideEffects != nil && (*w.SideEffects == admissionv1.SideEffectClassNone || *w.SideEffects == admissionv1.SideEffectClassNoneOnDryRun),
-		versions:      w.AdmissionReviewVersions,
+		ignoreFailure: w.FailurePolicy != nil && *w.FailurePolicy == admissionv1.Ignore, warnings: rate.Sometimes{Interval: 10 * time.Minute},
+		quiet:    w.SideEffects != nil && (*w.SideEffects == admissionv1.SideEffectClassNone || *w.SideEffects == admissionv1.SideEffectClassNoneOnDryRun),
+		versions: w.AdmissionReviewVersions,
 	}
 	if w.TimeoutSeconds != nil {
 		h.timeout = time.Duration(*w.TimeoutSeconds) * time.Second
