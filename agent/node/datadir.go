@@ -7,14 +7,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/containernetworking/cni/libcni"
-	"golang.org/x/sys/unix"
-
 	"skiff/agent/kubelet/rootdir"
 	"skiff/internal/files/datadir"
 	"skiff/internal/host/wellknown"
 	"skiff/runtime/containerd"
-	"skiff/runtime/instance"
 )
 
 // MakeExternalDirs creates the directories outside of the data directory and /run that the node
@@ -35,9 +31,6 @@ func MakeExternalDirs(dir *datadir.Dir, o Options) error {
 		if err := dir.MakeExternal(filepath.Dir(socket)); err != nil {
 			return fmt.Errorf("%s: cannot create its directory, choose another path: %w", flag, err)
 		}
-	}
-	if dir.MakeExternal(containerd.CNICache) != nil || unix.Access(containerd.CNICache, unix.W_OK) != nil { // a read-only root
-		libcni.CacheDir = filepath.Join(instance.Of(dir.Path()).RunDir(), "libcni")
 	}
 	if _, err := os.Stat(filepath.Dir(containerd.NetNSDir)); err != nil { // usually a link to /run
 		_ = dir.MakeExternal(containerd.NetNSDir) // the runtime can do without

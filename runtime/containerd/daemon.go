@@ -16,6 +16,7 @@ import (
 
 	"github.com/containerd/containerd/v2/cmd/containerd/server"
 	"github.com/containerd/containerd/v2/pkg/cap"
+	"github.com/containernetworking/cni/libcni"
 
 	"skiff/runtime/containerd/shared"
 	"skiff/runtime/cri"
@@ -77,6 +78,9 @@ func (d *Daemon) start(ctx context.Context) error {
 	if err := d.prepareDirectories(ctx); err != nil {
 		return err
 	}
+	// The default, /var/lib/cni, can be read-only, or on the card that the data directory was moved away from. In /run,
+	// the annotations of pods would take memory.
+	libcni.CacheDir = filepath.Join(d.cfg.Root, "io.containerd.grpc.v1.cri", "cni")
 	// Only what exists before the first new sandbox can be an orphan.
 	netns, err := d.cfg.sandboxNetNS()
 	if err != nil {

@@ -42,9 +42,8 @@ type PurgeConfig struct {
 	Keep []string
 }
 
-// CNICache is the directory in which libcni caches results. It is the default, and shared with
-// all other programs that use libcni.
-const CNICache = "/var/lib/cni/results"
+// sharedCNICache is where libcni caches results by default, also for earlier builds. Other programs use it, too.
+const sharedCNICache = "/var/lib/cni/results"
 
 // Purge kills all containers, monitors and shims of the layout, and removes their mounts, cgroups, links,
 // rules and directories. It touches nothing else. No daemon may use the layout. Purge continues
@@ -151,7 +150,7 @@ func unmount(c PurgeConfig) error {
 // removeCNICache removes the results that libcni has cached for the network. File names are
 // ambiguous, so it checks the network's name in each file.
 func removeCNICache(network string) error {
-	files, err := filepath.Glob(filepath.Join(CNICache, network+"-*"))
+	files, err := filepath.Glob(filepath.Join(sharedCNICache, network+"-*"))
 	if err != nil {
 		return err
 	}

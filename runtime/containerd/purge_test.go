@@ -21,6 +21,9 @@ func TestPurgeTouchesNothingElse(t *testing.T) {
 	a, b := newBox(t), newBox(t)
 	a.step(t, "serve")
 	b.step(t, "serve")
+	if cached := glob(t, containerd.LayoutFor(a.dataDir).Root+"/*/cni/results/"+a.in.Network()+"-*"); len(cached) == 0 {
+		t.Error("the result of the CNI plugin is not in the data directory")
+	}
 	if err := a.purge(); err != nil {
 		t.Fatal(err)
 	}
