@@ -106,7 +106,7 @@ main() {
 	[0-9]*) version=v$version ;;
 	esac
 
-	[ "$(id -u)" = 0 ] || fail "this needs root; run it as root, or with sudo: ... | sudo sh -s - ..."
+	[ "$(id -u)" = 0 ] || fail "this needs root; run it as root, or with sudo: sudo ./install.sh ..., or ... | sudo sh -s - ..."
 	find_arch
 	newest=$channel # find_source replaces the channel by its version
 	if [ "$action" = uninstall ]; then

@@ -548,3 +548,25 @@ func TestSuperseded(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+// ownLog is an init system whose service logs to a file.
+type ownLog struct{ *initsystemtest.Fake }
+
+func (ownLog) Definition(initsystem.Service) initsystem.Definition {
+	return initsystem.Definition{Logs: []string{"/var/log/fake.log"}}
+}
+
+func TestLastWords(t *testing.T) {
+	b := newBox(t)
+	i := &installation{Options: b.options}
+	i.System = ownLog{b.system}
+	log := b.path("/var/log/fake.log")
+	for text, want := range map[string]string{"": "", "\n": "", "one": "; the last line of its log: one", "one\ntwo\n": "; the last line of its log: two"} {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(log), 0o755), os.WriteFile(log, []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if got := i.lastWords(); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}

@@ -103,14 +103,14 @@ func (i *installation) seeLog() string {
 	return i.lastWords()
 }
 
-// lastWords returns the last line of a log that will be removed with the service, "" if the log goes
+// lastWords returns the last line of a log that will be removed with the service, "" if the log is empty or goes
 // elsewhere.
 func (i *installation) lastWords() string {
 	for _, log := range i.System.Definition(i.service).Logs {
 		for _, path := range []string{i.path(log), filepath.Join(i.path(log), "current")} {
-			if b, err := os.ReadFile(path); err == nil {
-				lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-				return "; the last line of its log: " + lines[len(lines)-1]
+			b, _ := os.ReadFile(path) // only one of the paths is a file
+			if text := strings.TrimSpace(string(b)); text != "" {
+				return "; the last line of its log: " + text[strings.LastIndexByte(text, '\n')+1:]
 			}
 		}
 	}
