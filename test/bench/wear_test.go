@@ -31,6 +31,7 @@ var lives = []struct {
 	probed, cronJob          bool
 }{
 	{name: "idle", servers: 1},
+	{name: "idle-three", servers: 3},
 	{name: "leases", servers: 1, operators: 10},
 	{name: "leases-three", servers: 3, operators: 10},
 	{name: "cronjob", servers: 1, pods: 20, probed: true, cronJob: true},
