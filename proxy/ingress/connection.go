@@ -41,7 +41,7 @@ func (c *connection) transportsFor(s *server, r *http.Request) *transports {
 	defer c.mu.Unlock()
 	for _, credentials := range r.Header["Authorization"] {
 		if scheme, _, _ := strings.Cut(credentials, " "); c.transports == nil && (strings.EqualFold(scheme, "NTLM") || strings.EqualFold(scheme, "Negotiate")) {
-			c.transports = s.newTransports()
+			c.transports = s.newTransports(maxResponseHeaderBytes)
 		}
 	}
 	return c.transports

@@ -245,6 +245,26 @@ func TestMirror(t *testing.T) {
 	f.expect(<-mirrored, "data")
 }
 
+// TestLargeHeadsOfMirrors checks that nothing large is held for a copy, for which no client is charged.
+func TestLargeHeadsOfMirrors(t *testing.T) {
+	f, from := newFixture(t), make(chan string, 3)
+	f.setEndpoints("web", f.backend(echo))
+	f.setEndpoints("mirror", f.backend(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Large", strings.Repeat("l", usualResponseHead))
+		from <- r.RemoteAddr
+	}))
+	f.configure(`routes: [{mirrors: [{fraction: 1, backend: {service: mirror}}]}]`)
+	for _, header := range []string{"Small: s", "Small: s", "Large: " + strings.Repeat("l,", 1000)} {
+		f.expect(f.ask("GET h/", header), "200 OK")
+		f.awaitIdle()
+	}
+	if len(from) != 2 {
+		t.Errorf("%d requests were mirrored, want the 2 small ones", len(from))
+	} else if first := <-from; first == <-from {
+		t.Error("the connection was used again, so the large response was read")
+	}
+}
+
 // TestEarlyResponse checks that a backend that has begun to respond still gets the rest of the body.
 func TestEarlyResponse(t *testing.T) {
 	f := newFixture(t)

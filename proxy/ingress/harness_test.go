@@ -41,7 +41,7 @@ func newFixture(t testing.TB, changes ...func(*server)) *fixture {
 		change(f.server)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	t.Cleanup(func() { cancel(); f.background.Wait(); f.transports.close() })
+	t.Cleanup(func() { cancel(); f.background.Wait(); f.transports.close(); f.mirrors.close() })
 	for public, address := range map[uint16]*string{80: &f.plain, 443: &f.secure} {
 		socket, err := net.Listen("tcp", "127.0.0.1:0")
 		f.must(err)

@@ -13,8 +13,6 @@ const (
 	loopHeader, loopName = "Cdn-Loop", "skiff"
 	// maxHops leaves room for applications that pass on the headers of a request when they call each other.
 	maxHops = 8
-	// maxMirroredHops is lower, because copies multiply, and do not end when the client leaves.
-	maxMirroredHops = 2
 )
 
 // rejectLoop sets the number of hops, which includes this one.
@@ -32,6 +30,10 @@ func (x *exchange) rejectLoop() bool {
 	}
 	return x.hops > maxHops
 }
+
+// mayMultiply reports whether the request may be mirrored and retried. If each hop did that, a short chain of routes
+// could make millions of requests out of one.
+func (x *exchange) mayMultiply() bool { return x.hops == 1 }
 
 // countHop is the last change to the headers of a request that the proxy sends, so that no route can undo it.
 func (x *exchange) countHop(header http.Header) {

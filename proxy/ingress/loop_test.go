@@ -23,9 +23,9 @@ func TestLoop(t *testing.T) {
 		passes            int32
 	}{
 		{"backend", `filters: [` + count + `], backends: [{service: self, weight: 1, ` + remove + `}]`, "508 Loop", maxHops},
-		{"retries", `filters: [` + count + `], backends: [{service: self, weight: 1}], retry: {retries: 3, statuses: [508]}`, "508 Loop", maxHops},
+		{"retries", `filters: [` + count + `], backends: [{service: self, weight: 1}], retry: {retries: 3, statuses: [508]}`, "508 Loop", 1 + 4*(maxHops-1)},
 		{"authentication", `filters: [` + count + `, ` + self + `]`, "508 Loop", maxHops},
-		{"mirrors", `filters: [` + count + `], mirrors: [` + mirror + `, ` + mirror + `]`, "200 OK", 1 + 2 + 4},
+		{"mirrors", `filters: [` + count + `], mirrors: [` + mirror + `, ` + mirror + `]`, "200 OK", 1 + 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFixture(t)

@@ -9,18 +9,22 @@ import (
 	"net/netip"
 	"time"
 
+	"skiff/internal/network/connlimit"
 	"skiff/internal/protocol/ingressconfig"
 )
 
 const (
 	// maxMirroredBody is the size of the largest body that is held in memory for mirrors.
 	maxMirroredBody = 64 << 10
+	// maxMirroredHead is the memory for the head of each copy, which can outlive the client's connection.
+	maxMirroredHead = 32 << 10
 	mirrorTimeout   = 10 * time.Second
 )
 
-// mirror sends copies of a request in the background. It leaves out upgrades, and bodies that are large or of unknown size.
+// mirror sends copies of a request in the background. It leaves out upgrades, large heads, and bodies that are large or of unknown size.
 func (f *forwarding) mirror(r *http.Request) {
-	if len(f.route.Mirrors) == 0 || f.hops > maxMirroredHops || r.ContentLength < 0 || r.ContentLength > maxMirroredBody || r.Header.Get("Upgrade") != "" {
+	if len(f.route.Mirrors) == 0 || !f.mayMultiply() || r.Header.Get("Upgrade") != "" ||
+		r.ContentLength < 0 || r.ContentLength > maxMirroredBody || connlimit.HeadSize(r.URL.RequestURI(), r.Header) > maxMirroredHead {
 		return
 	}
 	var body []byte
@@ -53,7 +57,7 @@ func (s *server) sendCopy(r *http.Request, b *ingressconfig.Backend) {
 	ctx, cancel := context.WithTimeout(r.Context(), mirrorTimeout)
 	defer cancel()
 	for e := range s.endpoints.of(b).attempts("") {
-		if resp, err := s.transports.send(r.WithContext(ctx), b, e); err == nil {
+		if resp, err := s.mirrors.send(r.WithContext(ctx), b, e); err == nil {
 			_, _ = io.CopyN(io.Discard, resp.Body, maxMirroredBody) // so that the connection can be reused
 			resp.Body.Close()
 		}

@@ -18,7 +18,7 @@ import (
 func (f *forwarding) sendWithRetries(r *http.Request, t *transports, preferred string) (*http.Response, error) {
 	for left := f.route.Retry.Retries; ; left-- {
 		resp, err := f.attempt(r, t, preferred)
-		if left == 0 || !f.shouldRetry(r, resp, err) {
+		if left == 0 || !f.mayMultiply() || !f.shouldRetry(r, resp, err) {
 			return resp, err
 		}
 		if err == nil {
@@ -70,11 +70,10 @@ func refuseRepetition(r *http.Request) (*url.URL, error) {
 	return nil, nil
 }
 
-// shouldRetry is false for a status once there is a body, because bodies are streamed and not kept. In a loop, each hop would
-// multiply the attempts.
+// shouldRetry is false for a status once there is a body, because bodies are streamed and not kept.
 func (f *forwarding) shouldRetry(r *http.Request, resp *http.Response, err error) bool {
 	if err != nil {
 		return errors.Is(err, errNoEndpoints) || f.canRetry(r, err)
 	}
-	return f.body == nil && resp.StatusCode != http.StatusLoopDetected && slices.Contains(f.route.Retry.Statuses, resp.StatusCode)
+	return f.body == nil && slices.Contains(f.route.Retry.Statuses, resp.StatusCode)
 }

@@ -19,6 +19,8 @@ type server struct {
 	table      atomic.Pointer[table]
 	endpoints  *endpointCache
 	transports *transports
+	// mirrors only read small heads, because there is no client to charge for their responses.
+	mirrors *transports
 	// connections and requests limit what clients and backends can hold.
 	connections *connlimit.Limiter
 	requests    *slots
@@ -44,7 +46,7 @@ func newServer(cfg Config) *server {
 		connections: &connlimit.Limiter{Limit: limit}, requests: newSlots(limit), hashing: make(chan struct{}, 1), matching: make(chan struct{}, 1),
 		selfSigned: sync.OnceValues(newSelfSigned), errorLog: slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug),
 	}
-	s.transports = s.newTransports()
+	s.transports, s.mirrors = s.newTransports(maxResponseHeaderBytes), s.newTransports(usualResponseHead)
 	s.table.Store(&table{})
 	return s
 }

@@ -31,6 +31,8 @@ const (
 // transports has the connections to all endpoints.
 type transports struct {
 	s *server
+	// maxHead limits the head of a response, in bytes.
+	maxHead int64
 	// plain has those of the backends whose certificates are not verified, by protocol.
 	plain map[ingressconfig.Protocol]*http.Transport
 
@@ -41,22 +43,22 @@ type transports struct {
 	table    *table
 }
 
-func (s *server) newTransports() *transports {
-	t := &transports{s: s, plain: map[ingressconfig.Protocol]*http.Transport{}}
+func (s *server) newTransports(maxHead int64) *transports {
+	t := &transports{s: s, maxHead: maxHead, plain: map[ingressconfig.Protocol]*http.Transport{}}
 	for _, p := range []ingressconfig.Protocol{ingressconfig.HTTP, ingressconfig.HTTPS, ingressconfig.H2C, ingressconfig.H2} {
 		// Pods are addressed by IP and mostly have self-signed certificates. ingress-nginx does not verify them either.
-		t.plain[p] = s.newTransport(p, &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12})
+		t.plain[p] = t.newTransport(p, &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12})
 	}
 	return t
 }
 
-func (s *server) newTransport(p ingressconfig.Protocol, config *tls.Config) *http.Transport {
+func (t *transports) newTransport(p ingressconfig.Protocol, config *tls.Config) *http.Transport {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(p == ingressconfig.HTTP || p == ingressconfig.HTTPS)
 	protocols.SetUnencryptedHTTP2(p == ingressconfig.H2C)
 	protocols.SetHTTP2(p == ingressconfig.H2)
 	return &http.Transport{
-		Protocols: protocols, DialContext: s.dial, Proxy: refuseRepetition, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
+		Protocols: protocols, DialContext: t.s.dial, Proxy: refuseRepetition, DisableCompression: true, MaxResponseHeaderBytes: t.maxHead,
 		MaxIdleConns: 1024, MaxIdleConnsPerHost: 256, IdleConnTimeout: backendIdleTimeout, ExpectContinueTimeout: time.Second,
 		TLSClientConfig: config, TLSHandshakeTimeout: headerTimeout,
 		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: receiveWindow, MaxReadFrameSize: 16 << 10, SendPingTimeout: 10 * time.Minute},
@@ -79,7 +81,7 @@ func (t *transports) of(b *ingressconfig.Backend) (*http.Transport, ingressconfi
 		t.table, t.verified = now, map[*ingressconfig.Backend]*http.Transport{}
 	}
 	if t.verified[b] == nil {
-		t.verified[b] = t.s.newTransport(p, t.table.backendConfig(b))
+		t.verified[b] = t.newTransport(p, t.table.backendConfig(b))
 	}
 	return t.verified[b], p
 }
