@@ -22,6 +22,11 @@ const internal = "skiff.internal/"
 // FilesPrefix is the exception: the cluster's manifests and chart archives are encrypted like Secrets.
 const FilesPrefix = internal + "files/"
 
+// isRecord reports whether a key is that of a record that is never encrypted.
+func isRecord(key string) bool {
+	return strings.HasPrefix(key, internal) && !strings.HasPrefix(key, FilesPrefix)
+}
+
 // Prefix is the prefix of all keys in the store that this package uses.
 const Prefix = internal + "encryption/"
 
@@ -168,7 +173,7 @@ func (r *ring) open(by *kek.Key, before *ring) error {
 // covers reports whether the value of a key in the store must be encrypted.
 func (r *ring) covers(key string) bool {
 	if strings.HasPrefix(key, internal) {
-		return strings.HasPrefix(key, FilesPrefix)
+		return !isRecord(key)
 	}
 	resource, _, _ := strings.Cut(key, "/")
 	_, group, _ := strings.Cut(resource, ".")
@@ -195,10 +200,10 @@ func (r *ring) seal(key string, value []byte) []byte {
 // plain returns the plain text of a stored value. The error is errUnknownKey if this server lacks
 // the key.
 func (r *ring) plain(key string, value []byte) ([]byte, error) {
-	if !encrypted(value) {
+	if !encrypted(key, value) {
 		return value, nil
 	}
-	aead := r.opened[keyOf(value)]
+	aead := r.opened[keyOf(key, value)]
 	if aead == nil {
 		return nil, fmt.Errorf("%s: %w", key, errUnknownKey)
 	}

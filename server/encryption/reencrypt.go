@@ -31,7 +31,9 @@ func (k *Keys) reencrypt(ctx context.Context) error {
 }
 
 // stale reports whether a value needs re-encryption.
-func (r *ring) stale(key string, value []byte, _ int64) bool { return keyOf(value) != r.wants(key) }
+func (r *ring) stale(key string, value []byte, _ int64) bool {
+	return keyOf(key, value) != r.wants(key)
+}
 
 func (k *Keys) reseal(ctx context.Context, r *ring, items []store.Item) error {
 	var ops []store.Op

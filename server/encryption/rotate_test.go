@@ -45,6 +45,27 @@ func wantSettled(t *testing.T, k *encryption.Keys, key uint32) {
 	}
 }
 
+// TestBinaryRecords has records that look like encrypted values. The plan of a CA rotation begins with a random byte.
+func TestBinaryRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newBox(t, newShelf(t, "a"), "a").lead(t)
+		fill(t, k.Store())
+		records := map[string]string{"skiff.internal/short": "\x00", "skiff.internal/plan": "\x00\x01\x00\x00\x00\x01" + strings.Repeat("x", 40)}
+		for key, value := range records {
+			put(t, k.Store(), key, value)
+		}
+		defer run(t, k.Run, k.Converge)()
+		if err := k.Rotate(t.Context(), false); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		wantSettled(t, k, 2)
+		for key, value := range records {
+			wantValue(t, k.Store(), key, value)
+		}
+	})
+}
+
 // TestTakeOver checks that existing plain text values are encrypted in the background.
 func TestTakeOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

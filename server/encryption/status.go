@@ -70,7 +70,7 @@ func (k *Keys) Status(ctx context.Context) (Status, error) {
 	s := Status{Resources: record.Resources, KEK: record.KEK.ID, KEKCreated: record.KEK.Created}
 	objects := map[uint32]int64{}
 	_, err = k.cfg.Store.List(ctx, "", store.ListOptions{Stale: true, Filter: func(key string, value []byte, _ int64) bool {
-		if id := keyOf(value); id != 0 || r.covers(key) {
+		if id := keyOf(key, value); id != 0 || r.covers(key) {
 			objects[id]++
 		}
 		return false

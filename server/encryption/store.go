@@ -19,7 +19,7 @@ func (k *Keys) Store() store.Store { return &encryptedStore{k.cfg.Store, k} }
 // Get implements store.Store.
 func (e *encryptedStore) Get(ctx context.Context, key string, opts store.ReadOptions) (store.Item, int64, error) {
 	item, revision, err := e.Store.Get(ctx, key, opts)
-	if err != nil || !encrypted(item.Value) {
+	if err != nil || !encrypted(key, item.Value) {
 		return item, revision, err
 	}
 	err = e.keys.with(ctx, func(r *ring) error {

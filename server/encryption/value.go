@@ -20,12 +20,14 @@ const (
 // errUnknownKey is returned for a value whose data key this server does not have.
 var errUnknownKey = errors.New("it is encrypted with an unknown key")
 
-// encrypted reports whether a value is encrypted.
-func encrypted(value []byte) bool { return len(value) > 0 && value[0] == 0 }
+// encrypted reports whether the value of a key in the store is encrypted. The servers' own records can begin with any byte.
+func encrypted(key string, value []byte) bool {
+	return len(value) > 0 && value[0] == 0 && !isRecord(key)
+}
 
 // keyOf returns the ID of the data key that encrypted a value, 0 if it is not encrypted.
-func keyOf(value []byte) uint32 {
-	if !encrypted(value) || len(value) < headerSize {
+func keyOf(key string, value []byte) uint32 {
+	if !encrypted(key, value) || len(value) < headerSize {
 		return 0
 	}
 	return binary.BigEndian.Uint32(value[2:])

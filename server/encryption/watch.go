@@ -44,7 +44,7 @@ func (w *watcher) Poll() (store.Batch, <-chan struct{}, error) {
 // plainEvents replaces encrypted events with decrypted ones.
 func (k *Keys) plainEvents(events []*store.Event) error {
 	for i, e := range events {
-		if !encrypted(e.Value) && !encrypted(e.Prev) {
+		if !encrypted(e.Key, e.Value) && !encrypted(e.Key, e.Prev) {
 			continue
 		}
 		err := k.with(context.Background(), func(r *ring) (err error) {
