@@ -47,6 +47,8 @@ type outside struct {
 	answers map[string]func(*admissionreview.AdmissionRequest) *admissionreview.AdmissionResponse
 	// dialled are the services that the plugins have connected to.
 	dialled []string
+	// log is what the plugins have logged.
+	log strings.Builder
 }
 
 func newOutside(t *testing.T) *outside {
@@ -175,7 +177,7 @@ func (o *outside) plugins(objects ...runtime.Object) (*Mutating, *Validating) {
 	o.t.Helper()
 	client := fake.NewClientset(append(objects, &corev1.Namespace{Name: "shop", Labels: map[string]string{"team": "a"}})...)
 	f := informers.New(client, informers.Options{})
-	m, v := New(Config{Informers: f, Client: client, Services: o, Authorizer: nobody{}, Starter: starter, Logger: slog.New(slog.DiscardHandler), Metrics: NewMetrics()})
+	m, v := New(Config{Informers: f, Client: client, Services: o, Authorizer: nobody{}, Starter: starter, Logger: slog.New(slog.NewTextHandler(&o.log, nil)), Metrics: NewMetrics()})
 	f.Start(o.t.Context())
 	f.WaitForCacheSync(o.t.Context())
 	return m, v

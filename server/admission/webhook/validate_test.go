@@ -148,6 +148,20 @@ func TestErrorPage(t *testing.T) {
 	}
 }
 
+// TestIgnoredFailures checks that the log names each failing hook, but not for each write.
+func TestIgnoredFailures(t *testing.T) {
+	o := newOutside(t)
+	o.Config.Handler = http.NotFoundHandler()
+	ignore := func(w *admissionv1.ValidatingWebhook) { w.FailurePolicy = ptr.To(admissionv1.Ignore) }
+	_, v := o.plugins(validatingConfiguration("a", o.validatingHook("/one", ignore), o.validatingHook("/two", ignore)))
+	for range 5 {
+		at.Check(t, "ignored", v.Validate(t.Context(), configMapWrite(admission.Create, nil)), "")
+	}
+	if log := o.log.String(); strings.Count(log, "a webhook failed") != 2 {
+		t.Errorf("want one line for each hook:\n%s", log)
+	}
+}
+
 // TestTimeout checks that a timeout counts as a failure, and that the hook receives the timeout.
 func TestTimeout(t *testing.T) {
 	o := newOutside(t)
