@@ -49,7 +49,10 @@ async function replace(from: string, to: string) {
 
 describe("the dashboard", () => {
   after(() => browser.close());
-  afterEach(() => assert.deepEqual(faults.splice(0), []));
+  afterEach(async (t) => {
+    if ("passed" in t && !t.passed) console.log(`The page shows:\n${await page.locator("body").innerText()}`);
+    assert.deepEqual(faults.splice(0), []);
+  });
 
   it("explains bad credentials, and signs in without sending the private key", async () => {
     await page.goto(env.SERVER);
@@ -208,6 +211,30 @@ describe("the dashboard", () => {
     await look("conflict");
     await confirm("Apply");
     assert.equal(kubectl("get configmap settings -o jsonpath={.data}"), '{"color":"blue","size":"large"}');
+  });
+
+  it("keeps a view to which the user returns just as its watch expires", async () => {
+    const settings = "resources/core/configmaps/home/settings";
+    await go(settings);
+    await see("large");
+    // The timers of unused collections (linger in watch.ts) fire as soon as the object is rendered again.
+    await page.evaluate(`{
+      const [set, clear, pending] = [setTimeout, clearTimeout, new Map()];
+      window.setTimeout = (f, ms) => { const id = set(f, ms); if (ms === 20000) pending.set(id, f); return id; };
+      window.clearTimeout = (id) => (pending.delete(id), clear(id));
+      window.expiring = () => pending.size;
+      new MutationObserver(() => {
+        if (window.first === null && (window.first = document.querySelector(".tabs"))) pending.forEach((f) => f());
+      }).observe(document.body, { childList: true, subtree: true });
+    }`);
+    await go("cluster");
+    await see("Leader");
+    assert(await page.evaluate("window.first = null, expiring()"), "no collection is about to expire");
+    await go(settings);
+    kubectl('patch configmap settings -p {"data":{"size":"huge"}}');
+    await see("huge");
+    assert(await page.evaluate("first.isConnected"), "the view was replaced, with its focus and its input");
+    await page.reload();
   });
 
   it("creates custom resources, and lists them live by their columns", async () => {

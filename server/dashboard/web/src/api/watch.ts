@@ -1,5 +1,5 @@
 // Keeps collections up to date: lists them in pages, and then watches them.
-import { useEffect } from "preact/hooks";
+import { useLayoutEffect } from "preact/hooks";
 import { pause, Store, useStore } from "../store";
 import { json, request } from "./client";
 import { ApiError, codeOf, lines } from "./http";
@@ -149,7 +149,8 @@ export function useList(resource: Resource | undefined, query: Query = {}): List
   if (path && !collections.has(key)) collections.set(key, new Collection(path, query));
   const collection = collections.get(key);
   if (!document.hidden) collection?.start();
-  useEffect(() => {
+  // Not useEffect: the collection could expire before that runs, and its successor would start the view afresh.
+  useLayoutEffect(() => {
     if (!collection) return;
     collection.viewers++;
     clearTimeout(collection.expiry);
