@@ -53,6 +53,9 @@ func (r *reserve) count(counter *atomic.Int64, bytes int) bool {
 // full, or if the state file cannot be written for another reason.
 func (s *Store) replenish(entry int) error {
 	r := &s.reserve
+	if r.full.Load() {
+		_ = s.fsm.State().Measure() // without it, more space is reserved
+	}
 	margin, step := r.unit+int64(entry), r.unit/4
 	roundUp := func(n int64) int64 { return (n + step - 1) / step * step }
 	errs := []error{s.raftLog.Reserve(), s.snapshots.Reserve(roundUp(s.fsm.MaxSnapshotSize() + margin)), s.fsm.Reserve(roundUp(s.fsm.Size() + s.fsm.Unflushed() + margin))}

@@ -125,7 +125,6 @@ func (f *FSM) Discard() error {
 
 func (f *FSM) reset(pos position) {
 	f.setPosition(pos)
-	f.sizes.base.Store(nil)
 	f.state.Reset(f.backend, pos.revision)
 	f.flusher.start(f.backend, f.cfg.Logger)
 }

@@ -141,7 +141,6 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 		f.entries++
 	}
 	f.logBytes += uint64(bytes)
-	f.sizes.logged.Add(int64(bytes))
 	f.state.EndBatch()
 	f.burst.Add(len(logs))
 	f.maybeFlush()

@@ -10,16 +10,6 @@ import (
 type sizes struct {
 	// active and frozen are the sizes of the tables in memory.
 	active, frozen atomic.Int64
-	// logged is the size of all entries since the start.
-	logged atomic.Int64
-	// base plus logged is at least the size of all keys and values. It is nil until a snapshot has counted them.
-	base atomic.Pointer[int64]
-}
-
-// measure returns a function that records the size of all keys and values, as they are now.
-func (s *sizes) measure() func(bytes int64) {
-	logged := s.logged.Load()
-	return func(bytes int64) { s.base.Store(new(bytes - logged)) }
 }
 
 // Unflushed returns the size of the changes that the state file lacks, in bytes.
@@ -38,8 +28,8 @@ func (f *FSM) Backlogged() bool {
 // MaxSnapshotSize returns the size of a snapshot in bytes if nothing can be compressed, which tenants can arrange.
 func (f *FSM) MaxSnapshotSize() int64 {
 	size := f.Size() + f.Unflushed()
-	if base := f.sizes.base.Load(); base != nil {
-		return min(size, *base+f.sizes.logged.Load()) // the state file never shrinks
+	if items, known := f.state.Size(); known {
+		return min(size, items) // the state file never shrinks
 	}
 	return size
 }

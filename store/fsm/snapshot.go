@@ -34,7 +34,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.flusher.waitBeforeRewrite()
 	// If the state file is at least as new as the snapshot, a start need not restore the snapshot.
 	f.beginFlush()
-	return &snapshot{view: v, cluster: f.cfg.Cluster, revision: revision, before: f.cfg.BeforeSnapshot, measured: f.sizes.measure()}, nil
+	return &snapshot{view: v, cluster: f.cfg.Cluster, revision: revision, before: f.cfg.BeforeSnapshot, measure: f.state.Measure}, nil
 }
 
 // Restore implements raft.FSM. It does not know the snapshot's index, so the state file counts as
@@ -70,9 +70,8 @@ type snapshot struct {
 	cluster  string
 	revision int64
 	before   func() error
-	// measured is called with the size of the snapshot before compression.
-	measured func(bytes int64)
-	bytes    int64
+	// measure finds the size of the state. That reads all of it, which is cheap just after a snapshot has.
+	measure func() error
 }
 
 // Persist implements raft.FSMSnapshot.
@@ -84,12 +83,14 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.write(sink); err != nil {
 		return errors.Join(fmt.Errorf("write a snapshot: %w", err), sink.Cancel())
 	}
-	s.measured(s.bytes)
 	return sink.Close()
 }
 
 // Release implements raft.FSMSnapshot.
-func (s *snapshot) Release() { s.view.Close() }
+func (s *snapshot) Release() {
+	s.view.Close()  // first: bbolt can deadlock if one goroutine has two views
+	_ = s.measure() // without it, more space is reserved
+}
 
 func (s *snapshot) write(w io.Writer) error {
 	out := newWriter(w)
@@ -110,7 +111,6 @@ func (s *snapshot) write(w io.Writer) error {
 			buf = binary.AppendUvarint(buf, uint64(b.Revision))
 		}
 		buf = b.AppendValue(binary.AppendUvarint(buf, uint64(b.Len())))
-		s.bytes += int64(len(buf))
 		_, err = out.Write(buf)
 		return true
 	})

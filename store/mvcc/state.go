@@ -19,6 +19,9 @@ type State struct {
 	mu       sync.Mutex
 	backend  Backend
 	revision int64
+	// size is the bytes of all items if sizeKnown is set, and otherwise by how many they have grown.
+	size      int64
+	sizeKnown bool
 }
 
 // NewState returns a state whose latest values are in backend and whose last change had the given
@@ -43,6 +46,7 @@ func (s *State) Apply(ops []store.Op) ([]int64, error) {
 		} else {
 			s.backend.Put(store.Item{Key: e.Key, Value: e.Value, Revision: e.Revision})
 		}
+		s.size += sizeOf(len(e.Key), len(e.Value), e.Value != nil) - sizeOf(len(e.Key), len(e.Prev), e.PrevRevision != 0)
 	}
 	s.revision = events[len(events)-1].Revision
 	s.history.add(events, s.revision)
@@ -101,7 +105,7 @@ func (s *State) Advance(revision int64) {
 func (s *State) Reset(backend Backend, revision int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.backend, s.revision = backend, revision
+	s.backend, s.revision, s.sizeKnown = backend, revision, false
 	s.history.reset(revision)
 }
 

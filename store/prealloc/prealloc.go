@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -40,15 +41,19 @@ func Check(dir string, size int64) error {
 	return nil
 }
 
+// Allocated returns up to how many bytes a file can be written without further space.
+func Allocated(info os.FileInfo) int64 {
+	return max(info.Sys().(*syscall.Stat_t).Blocks*512, info.Size()) // a compressed file has fewer blocks than bytes
+}
+
 // Grow makes sure that the file at path can be written up to size bytes. Its length stays the same. On file systems
 // that cannot allocate in advance, Grow only checks that there is enough free space.
 func Grow(path string, size int64) error {
-	var st unix.Stat_t
-	if err := unix.Stat(path, &st); err != nil {
-		return &os.PathError{Op: "stat", Path: path, Err: err}
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
 	}
-	// A compressed file has fewer blocks than bytes.
-	has := max(int64(st.Blocks)*512, st.Size)
+	has := Allocated(info)
 	if has >= size {
 		return nil
 	}
@@ -60,7 +65,7 @@ func Grow(path string, size int64) error {
 		return err
 	}
 	defer f.Close()
-	err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, st.Size, size-st.Size)
+	err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, info.Size(), size-info.Size())
 	if IsFull(err) {
 		return fmt.Errorf("reserve %d bytes for %s: %w", size, path, err)
 	}

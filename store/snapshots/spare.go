@@ -42,7 +42,8 @@ func (s *Store) isBusy(spare string) bool {
 
 func (s *Store) path(name string) string { return filepath.Join(s.dir, name) }
 
-// reserveSpare replaces a spare file that has been used with an empty one, if the disk has room for both.
+// reserveSpare replaces a spare file that has been used, or is far too large, with an empty one, if the disk has room for
+// both.
 func (s *Store) reserveSpare(name string, size int64) error {
 	if s.isBusy(name) {
 		return nil
@@ -52,11 +53,16 @@ func (s *Store) reserveSpare(name string, size int64) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return s.createSpare(path, size)
 	}
-	if err != nil || info.Size() > 0 && s.createSpare(path, size) == nil {
+	if err != nil {
 		return err
 	}
-	if info.Size() > 2*size { // the state has shrunk, and others need the space
-		return os.Truncate(path, size)
+	has := prealloc.Allocated(info)
+	shrunk := has > 2*size // the state has, and others need the space
+	if (info.Size() > 0 || shrunk) && s.createSpare(path, size) == nil {
+		return nil
+	}
+	if shrunk { // only a file that gets shorter gives up blocks beyond its end
+		return errors.Join(os.Truncate(path, has), os.Truncate(path, size))
 	}
 	return prealloc.Grow(path, size)
 }

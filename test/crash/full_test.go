@@ -1,6 +1,7 @@
 package crash
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -154,6 +155,59 @@ func TestFilledByObjects(t *testing.T) {
 		}
 	}
 	waitWritable(t, s)
+}
+
+// TestDeletionsMakeRoom checks that a full disk gets back what was reserved for snapshots of deleted objects, without
+// waiting for the next snapshot.
+func TestDeletionsMakeRoom(t *testing.T) {
+	random := make([]byte, 100<<10)
+	rand.Read(random)
+	for name, tc := range map[string]struct {
+		value   []byte
+		restart bool
+	}{
+		"random":       {value: random},
+		"compressible": {value: bytes.Repeat(random[:1<<10], 100)},
+		"restart":      {value: random, restart: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := smallDisk(t, "tmpfs")
+			cfg := cluster.Config{Dir: filepath.Join(dir, "store"), JournalSize: 1 << 20, FlushBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler)}
+			s, err := cluster.Open(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = s.Close() }()
+			set := func(i int, value []byte) error {
+				_, err := s.Txn(t.Context(), store.Op{Key: fmt.Sprint("configmaps/a/", i), Value: value, Expect: store.AnyRevision})
+				return err
+			}
+			count := 0
+			for ; err == nil; count++ {
+				if count == 70 {
+					takeSpace(t, filepath.Join(dir, "hog"))
+				}
+				err = set(count, tc.value)
+			}
+			if !errors.Is(err, store.ErrNoSpace) {
+				t.Fatal(err)
+			}
+			for i := range count {
+				if err := set(i, nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if tc.restart {
+				if err := s.Close(); err != nil {
+					t.Fatal(err)
+				}
+				if s, err = cluster.Open(cfg); err != nil {
+					t.Fatal(err)
+				}
+			}
+			waitWritable(t, s)
+		})
+	}
 }
 
 func takeSpace(t *testing.T, ballast string) {
