@@ -2,6 +2,7 @@ package fieldmanager
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -113,6 +114,10 @@ type builder struct {
 
 // push starts a node. Its descendants follow, and then a call of pop with the result.
 func (b *builder) push(e element) int {
+	if len(b.nodes) == cap(b.nodes) {
+		// Double it: append grows a long slice by a quarter, and so allocates five times its final size.
+		b.nodes = slices.Grow(b.nodes, len(b.nodes))
+	}
 	b.nodes = append(b.nodes, node{element: e})
 	return len(b.nodes) - 1
 }
