@@ -8,7 +8,7 @@ import (
 )
 
 func TestOnlyOurs(t *testing.T) {
-	root := t.TempDir() // below /tmp, which everybody can write in, and is sticky
+	root := t.TempDir() // usually below /tmp, which everybody can write in, and is sticky
 	dir := filepath.Join(root, "a", "b")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -22,7 +22,7 @@ func TestOnlyOurs(t *testing.T) {
 			t.Errorf("%s: others could replace it", path)
 		}
 	}
-	if onlyOurs(filepath.Join(dir, "missing")) || onlyOurs(os.TempDir()) {
+	if onlyOurs(filepath.Join(dir, "missing")) || onlyOurs("/tmp") {
 		t.Error("a directory that is missing, or everybody's, counts as ours")
 	}
 	outer := filepath.Dir(dir)
