@@ -217,6 +217,7 @@ func TestThreeServers(t *testing.T) {
 	before := f.identities()
 	out := f.run(one, "skiff migrate k3s --yes")
 
+	two.Eventually("kubectl get --raw /readyz") // etcd may have lost its leader
 	f.refuses(two, "skiff migrate k3s --yes", `has begun on "one"`)
 	f.refuses(two, f.line(out, three), "the token is not for")
 	f.refuses(two, "kubectl run other --image "+standin.AppImage, "frozen-for-the-move")
