@@ -53,7 +53,7 @@ func (p *pass) handleGone(ctx context.Context, name string) error {
 	intact := p.memory.continuityOf(name, p.scan) == same
 	left := goneAfter - time.Since(p.lostAt)
 	switch to, moved := p.moved[name]; {
-	case !file.Stored() || was.Sum != file.Sum || file.Copies[server] == "" || !moved && p.isSpare(file):
+	case was.Dismissed || !file.Stored() || was.Sum != file.Sum || file.Copies[server] == "" || !moved && p.isSpare(file):
 		stale := file.Stored() && file.Copies[server] != "" && was.Sum != file.Sum
 		if err := p.cfg.Set.SetCopy(ctx, file, server, ""); err != nil {
 			return err
@@ -63,6 +63,8 @@ func (p *pass) handleGone(ctx context.Context, name string) error {
 		}
 		// If it comes back at once, it is still the same copy.
 		if left > 0 && !moved {
+			was.Dismissed = true
+			p.memory.Files[name] = was
 			p.retryAfter(left)
 		} else {
 			p.forget(name)

@@ -28,6 +28,8 @@ type seen struct {
 	Found bool `json:"found,omitempty"`
 	// Missing means that the file has disappeared in a way that does not remove it from the cluster.
 	Missing bool `json:"missing,omitempty"`
+	// Dismissed means that the file was deleted while that had no effect. It must not get one from a restore.
+	Dismissed bool `json:"dismissed,omitempty"`
 	// Inputs is that of localFile. Partial means that the Sum of an application may not cover all of its inputs.
 	Inputs  string `json:"inputs,omitempty"`
 	Partial bool   `json:"partial,omitempty"`
