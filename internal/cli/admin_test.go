@@ -25,11 +25,17 @@ func refusing(t *testing.T) (dir, kubeconfig string) {
 // answering is like refusing, for any answer in JSON.
 func answering(t *testing.T, code int, body string) (dir, kubeconfig string) {
 	t.Helper()
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	return serving(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(code)
 		fmt.Fprint(w, body)
-	}))
+	})
+}
+
+// serving is like refusing, for any handler.
+func serving(t *testing.T, handler http.HandlerFunc) (dir, kubeconfig string) {
+	t.Helper()
+	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
 	dir = t.TempDir()
 	kubeconfig = filepath.Join(dir, "kubeconfig.yaml")

@@ -14,14 +14,10 @@ import (
 	"skiff/server/cluster/membership"
 )
 
-// newServerToken makes the server create a token like t. Tokens for servers are not Secrets; only
-// the server knows where they are stored.
-func newServerToken(c *cli.Context, client kubernetes.Interface, t join.Token) (pki.Token, error) {
-	var life time.Duration
-	if !t.Expires.IsZero() {
-		life = time.Until(t.Expires).Round(time.Second)
-	}
-	request, err := json.Marshal(join.ServerTokenRequest{Description: t.Description, Seconds: int64(life / time.Second)})
+// newServerToken makes the server create a token that is valid for ttl, 1s or more, by the server's clock. Tokens
+// for servers are not Secrets; only the server knows where they are stored.
+func newServerToken(c *cli.Context, client kubernetes.Interface, description string, ttl time.Duration) (pki.Token, error) {
+	request, err := json.Marshal(join.ServerTokenRequest{Description: description, Seconds: int64(ttl / time.Second)})
 	if err != nil {
 		return pki.Token{}, err
 	}

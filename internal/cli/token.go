@@ -41,32 +41,29 @@ func tokenCommand() *cli.Command {
 	}
 }
 
-// newToken reads the flags of `skiff token create`.
-func newToken(c *cli.Context) (join.Token, error) {
+// tokenOptions reads the flags of `skiff token create`. A ttl of 0 means that the token does not expire.
+func tokenOptions(c *cli.Context) (role string, ttl time.Duration, err error) {
 	if err := noArguments(c); err != nil {
-		return join.Token{}, err
+		return "", 0, err
 	}
-	role := c.String("role")
+	role = c.String("role")
 	if role != join.RoleAgent && role != join.RoleServer {
-		return join.Token{}, usagef("role: unknown role %q, expected %s", role, roles)
+		return "", 0, usagef("role: unknown role %q, expected %s", role, roles)
 	}
-	t := join.Token{Description: c.String("description")}.ForRole(role)
-	ttl, err := time.ParseDuration(c.String("ttl"))
+	ttl, err = time.ParseDuration(c.String("ttl"))
 	switch {
 	case err != nil:
-		return join.Token{}, usagef("ttl: invalid duration %q; use one like 30m or 24h, or 0 for a token that does not expire", c.String("ttl"))
+		return "", 0, usagef("ttl: invalid duration %q; use one like 30m or 24h, or 0 for a token that does not expire", c.String("ttl"))
 	case ttl < 0, ttl > 0 && ttl < time.Second:
-		return join.Token{}, usagef("ttl: %s is too short; use 1s or more, or 0 for a token that does not expire", ttl)
+		return "", 0, usagef("ttl: %s is too short; use 1s or more, or 0 for a token that does not expire", ttl)
 	case role == join.RoleServer && (ttl == 0 || ttl > join.MaxServerTokenLife):
-		return join.Token{}, usagef("ttl: a token for a server is valid for at most %s, got %s", join.MaxServerTokenLife, c.String("ttl"))
-	case ttl > 0:
-		t.Expires = time.Now().Add(ttl)
+		return "", 0, usagef("ttl: a token for a server is valid for at most %s, got %s", join.MaxServerTokenLife, c.String("ttl"))
 	}
-	return t, nil
+	return role, ttl, nil
 }
 
 func createToken(c *cli.Context) error {
-	t, err := newToken(c)
+	role, ttl, err := tokenOptions(c)
 	if err != nil {
 		return err
 	}
@@ -81,12 +78,12 @@ func createToken(c *cli.Context) error {
 	command := ""
 	if c.Bool("print-join-command") || isTerminal(c.App.Writer) {
 		// This comes before the token is created, so that a failure does not leave an unused token.
-		if command, err = joinCommand(c, client, t.Role(), token); err != nil {
+		if command, err = joinCommand(c, client, role, token); err != nil {
 			return apiError("token create", err)
 		}
 	}
-	if t.Role() == join.RoleServer {
-		made, err := newServerToken(c, client, t)
+	if role == join.RoleServer {
+		made, err := newServerToken(c, client, c.String("description"), ttl)
 		if err != nil {
 			return apiError("token create", err)
 		}
@@ -96,7 +93,10 @@ func createToken(c *cli.Context) error {
 		}
 		return nil
 	}
-	t.ID, t.Secret = token.ID, token.Secret
+	t := join.Token{ID: token.ID, Secret: token.Secret, Description: c.String("description")}.ForRole(role)
+	if ttl > 0 {
+		t.Expires = time.Now().Add(ttl)
+	}
 	if _, err := client.CoreV1().Secrets(join.Namespace).Create(c.Context, t.ToSecret(), metav1.CreateOptions{}); err != nil {
 		return apiError("token create", err)
 	}
